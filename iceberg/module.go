@@ -76,7 +76,7 @@ type Service struct {
 // New returns the catalog.
 func New(c Config) *Service {
 	s := &Service{
-		Config: c, decider: c.IAM, routes: routes(),
+		Config: c, decider: auth.ModeDecider{Decider: c.IAM, IsMinIOMode: c.MinIOMode}, routes: routes(),
 		requests: newKeyedLimiter(maxRequests), accounts: newKeyedLimiter(maxAccountRequests),
 		keyFailures: newKeyedThrottle(0.2, 10), addressFailures: newKeyedThrottle(5, 100),
 		beyondQuota: newKeyedThrottle(dailyBytesBeyondQuota/(24*60*60), dailyBytesBeyondQuota),

@@ -49,7 +49,7 @@ func (q *accessQuery) ConditionKey(name string) (values []string, unread bool) {
 	if q.on.hidesTags && policy.IsExistingTagKey(name) {
 		return nil, false
 	}
-	if q.on.asAnonymous && (name == "s3:authType" || name == "s3:signatureversion" || name == "s3:signatureAge") {
+	if q.on.asAnonymous && auth.IsSignatureKey(name) {
 		return nil, false
 	}
 	if q.on.versionUnread && name == "s3:VersionId" {

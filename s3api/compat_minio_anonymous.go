@@ -1,7 +1,6 @@
 package s3api
 
 import (
-	"errors"
 	"slices"
 	"strings"
 
@@ -34,24 +33,11 @@ func (c *call) allowAsOnMinIO(action string, on target) error {
 	return nil
 }
 
-// limitOpenAllows checks an action that AWS's rules allow a signed request. MinIO applies an Allow for
-// the principal * only to anonymous requests. If the action depends on such a statement, the caller
-// must therefore be able to perform it without a signature.
+// limitOpenAllows applies auth.LimitOpenAllows, with MinIO's rules for the anonymous request.
 func (c *call) limitOpenAllows(q *accessQuery) error {
-	if !q.Bucket.Config.Policy().Anybody() {
-		return nil
-	}
-
-	q.WithoutOpenAllows = true
-	ownResult := auth.Decide(c.ctx, c.h.Decider, &q.AccessRequest)
-	if ownResult == nil {
-		return nil
-	}
-
-	on := q.on
-	on.asAnonymous = true
-	if err := c.allow(string(q.Action), on); !errors.Is(err, auth.ErrDenied) {
-		return err
-	}
-	return ownResult
+	return auth.LimitOpenAllows(c.ctx, c.h.Decider, &q.AccessRequest, func() error {
+		on := q.on
+		on.asAnonymous = true
+		return c.allow(string(q.Action), on)
+	})
 }

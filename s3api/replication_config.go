@@ -197,13 +197,14 @@ func (c *call) authorizeRules(r *bucket.Replication) ([]destinationCheck, error)
 	stored := c.info.Config.Replication()
 	keys := &accessQuery{c: c, on: target{bucket: &c.info, implied: true}}
 	keys.Bucket = &c.info
+	decider := auth.ModeDecider{Decider: c.h.Decider, IsMinIOMode: c.h.MinIO}
 	// For each destination, this is a rule that needs the widest grant.
 	widest, required := map[string]*bucket.ReplicationRule{}, map[string]bool{}
 	for i := range r.Rules {
 		rule := &r.Rules[i]
 		covered, checked := stored.Covers(rule)
 		// On AWS, the role needs the permission to read the objects. Here, the caller needs it.
-		err := auth.AllowReplication(c.ctx, c.h.Decider, &c.auth.Identity, keys, &c.info, rule)
+		err := auth.AllowReplication(c.ctx, decider, &c.auth.Identity, keys, &c.info, rule)
 		if err != nil && !covered {
 			return nil, replicationFailure(err)
 		}

@@ -204,7 +204,7 @@ func prepareAdmin(s *stack, cfg *config.Server, adminVerifier *auth.Verifier, sa
 		Inspector:      s.engine.Objects,
 		Backlog:        backlog,
 		Verifier:       adminVerifier,
-		Decider:        s.iam,
+		Decider:        auth.ModeDecider{Decider: s.iam, IsMinIOMode: s.minioMode},
 		Policies:       s.iam,
 		Owner:          s.account(),
 		Ready:          status.ready,

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/auth"
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/object"
 	"github.com/ostraka/ostraka/object/sse"
@@ -48,6 +49,11 @@ type access struct {
 	decider auth.Decider
 	caller  caller
 	bucket  *bucket.Bucket
+}
+
+// decider returns the Decider that gives a caller the same access as the S3 API does.
+func (s *service) decider() auth.Decider {
+	return auth.ModeDecider{Decider: s.IAM, IsMinIOMode: func() bool { return feature.MinIOMode(s.Control.State()) }}
 }
 
 // on describes an action on a key, or on the bucket if key is empty.

@@ -168,7 +168,7 @@ func (s *service) advance(ctx context.Context, j *job, lastAttempt bool) (unfini
 		if !exists || b.ID != j.BucketID {
 			return nil, errs.E(op, errs.NotFound, "the bucket was deleted")
 		}
-		a := &access{decider: s.IAM, caller: j.Caller, bucket: &b}
+		a := &access{decider: s.decider(), caller: j.Caller, bucket: &b}
 		if err := a.allowControl(ctx, j.Status.Prefix); err != nil {
 			return nil, err
 		}

@@ -99,7 +99,7 @@ func (s *service) open(r *http.Request, signed *auth.Request, name string) (*acc
 	if b.Owner != signed.Identity.AccountID {
 		return nil, errs.E(op, errs.Denied, "the bucket belongs to another account: use the credentials of that account")
 	}
-	return &access{decider: s.IAM, bucket: &b, caller: s.callerOf(r, signed, &b)}, nil
+	return &access{decider: s.decider(), bucket: &b, caller: s.callerOf(r, signed, &b)}, nil
 }
 
 // prepare validates and authorizes a request, and returns its job without storing it.
