@@ -164,6 +164,27 @@ func TestLifecycleTimeAfterAJump(t *testing.T) {
 				t.Error("the object remains")
 			}
 		},
+		"a restart does not end the delay": func(t *testing.T, w *upkeeptest.World) {
+			held := map[string]any{"Time": w.Healer.Now(), "Delay": 20 * day} // A process has seen a step of 20 days.
+			for _, d := range w.Healer.Config.Local() {
+				if err := work.Save(t.Context(), d, work.JobAgingTime, held); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.Pass(20 * day)
+			for range 2 {
+				restartAfter(w, time.Minute)
+				if !survivesDays(t, w, 0) {
+					t.Fatal("the object has expired")
+				}
+			}
+			if err := w.Healer.Parts.Aging.ConfirmJump(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if survivesDays(t, w, 1) {
+				t.Error("the object remains after the confirmation")
+			}
+		},
 		"a boot in the past is no jump": func(t *testing.T, w *upkeeptest.World) {
 			restartAfter(w, -50*year)
 			age(t, w)

@@ -86,10 +86,10 @@ type Worker struct {
 	bucketsWithRules []object.Bucket // sorted by ID
 	fingerprint      string
 	clock            clockWatch
-	clockIsAhead     bool                 // the clock is ahead, and a warning was logged
-	finishedToday    map[uint16]bool      // whether each other drive has finished today's walk
-	timeSaved        map[uint16]time.Time // the lifecycle time that was last stored on each local drive
-	timeAdopted      time.Time            // when the drives of all nodes were last read for their lifecycle time
+	clockIsAhead     bool                  // the clock is ahead, and a warning was logged
+	finishedToday    map[uint16]bool       // whether each other drive has finished today's walk
+	timeSaved        map[uint16]storedTime // the lifecycle time that was last stored on each local drive
+	timeAdopted      time.Time             // when the drives of all nodes were last read for their lifecycle time
 
 	total work.Total[Done]
 }
@@ -98,7 +98,7 @@ type Worker struct {
 // function that returns how far the clock is ahead of the clocks of other processes.
 func NewWorker(e *work.Env, store Store, day bucket.Day, ahead func() time.Duration) *Worker {
 	a := &Worker{Env: e, store: store, day: day, ahead: ahead, created: e.Now()}
-	a.timeSaved = make(map[uint16]time.Time)
+	a.timeSaved = make(map[uint16]storedTime)
 	a.sweep = sweep.NewSweep(e, work.JobAging, func(s *state) *sweep.Walk { return &s.Walk }, sweep.Within(a.spans), a)
 	return a
 }

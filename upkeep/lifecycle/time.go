@@ -18,8 +18,8 @@ import (
 //
 // A step is a forward jump of more than wallclock.Tolerance that the process sees against its
 // monotonic clock. These jumps are no steps: a suspension that the kernel reports, a jump during
-// startupTime, and the return of a clock that was set back. After a restart, a step looks like
-// downtime.
+// startupTime, and the return of a clock that was set back. After a restart, a step would look like
+// downtime, so the stored time includes its delay.
 //
 // Downtime looks like a jump, so each process stores the time on its drives. It does so even
 // without rules, because a rule can be added while the clock is ahead. A process that is held, or
@@ -40,7 +40,11 @@ const (
 )
 
 // storedTime is the state of work.JobAgingTime.
-type storedTime struct{ Time time.Time }
+type storedTime struct {
+	Time time.Time
+	// Delay is how far the wall clock was ahead of Time. It is zero unless the time was held.
+	Delay time.Duration `json:",omitzero"`
+}
 
 // lifecycleClock computes the lifecycle time from readings of the wall clock and of the process's
 // running time. It is safe for concurrent use.
@@ -52,6 +56,8 @@ type lifecycleClock struct {
 	// the wall clock is set. After startupTime, it decreases only if the clock is more than MaxJump
 	// behind.
 	origin time.Time
+	// storedDelay is the greatest storedTime.Delay that was adopted since the clock was last trusted.
+	storedDelay time.Duration
 }
 
 // read returns the lifecycle time, which is never after wall, and the time to store. Both are zero
@@ -70,8 +76,10 @@ func (c *lifecycleClock) read(wall time.Time, running, suspended time.Duration) 
 
 	expected := c.time.Add(running - c.running)
 	hasStepped := origin.Sub(c.origin) > wallclock.Tolerance
-	switch jump := wall.Sub(expected); {
-	case jump > MaxJump, hasStepped && jump > wallclock.Tolerance:
+	jump := wall.Sub(expected)
+	isUncorrected := c.storedDelay > 0 && jump > c.storedDelay-wallclock.Tolerance
+	switch {
+	case jump > MaxJump, (hasStepped || isUncorrected) && jump > wallclock.Tolerance:
 		return expected, expected
 	case jump < -MaxJump:
 		// If the clock is wrong, its correction must not count as a jump. See setBack.
@@ -80,6 +88,7 @@ func (c *lifecycleClock) read(wall time.Time, running, suspended time.Duration) 
 	}
 	c.time = wall
 	c.running = running
+	c.storedDelay = 0
 	if origin.After(c.origin) {
 		c.origin = origin
 	}
@@ -88,11 +97,18 @@ func (c *lifecycleClock) read(wall time.Time, running, suspended time.Duration) 
 
 // raise moves the trusted time forward to t.
 func (c *lifecycleClock) raise(t time.Time, running time.Duration) {
+	c.adopt(storedTime{Time: t}, running)
+}
+
+// adopt raises the trusted time to a stored one. If that was held, the time stays held until the
+// clock is corrected or confirmed.
+func (c *lifecycleClock) adopt(stored storedTime, running time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.time.IsZero() || t.After(c.time.Add(running-c.running)) {
-		c.time = t.Round(0)
+	if c.time.IsZero() || stored.Time.After(c.time.Add(running-c.running)) {
+		c.time = stored.Time.Round(0)
 		c.running = running
+		c.storedDelay = max(c.storedDelay, stored.Delay)
 	}
 }
 
@@ -129,7 +145,7 @@ func (a *Worker) ConfirmJump(ctx context.Context) error {
 	var failures []error
 	stored := false
 	for _, d := range a.reachableDrives() {
-		err := work.Save(ctx, d, work.JobAgingTime, storedTime{wall}) // The first success is the commit point.
+		err := work.Save(ctx, d, work.JobAgingTime, storedTime{Time: wall}) // The first success is the commit point.
 		stored = stored || err == nil
 		failures = append(failures, err)
 	}
@@ -207,30 +223,33 @@ func (a *Worker) adoptTime(ctx context.Context, drives []node.Drive) (responses 
 		}
 		responses++
 		if !stored.Time.IsZero() {
-			a.time.raise(stored.Time, a.Now().Sub(a.created))
+			a.time.adopt(stored, a.Now().Sub(a.created))
 		}
 	}
 	return responses
 }
 
 // saveTime stores the lifecycle time on the local drives whose copies are outdated. Apart from the
-// first copy after a start, it waits for the maintenance window, so that disks can spin down.
+// first copy after a start and changes of the delay, it waits for the maintenance window, so that disks
+// can spin down.
 func (a *Worker) saveTime(ctx context.Context) {
 	wall := a.Now()
 	_, trusted := a.time.read(wall, wall.Sub(a.created), suspendedTime())
+	current := storedTime{Time: trusted, Delay: a.Delay()}
 	interval := saveEvery
-	if a.Delay() > 0 {
+	if current.Delay > 0 {
 		interval = saveHeldEvery
 	}
 	for _, d := range a.Open() {
 		saved, ok := a.timeSaved[d.Num()]
-		if ok && (trusted.Sub(saved).Abs() < interval || !a.InWindow()) {
+		hasSameDelay := ok && (current.Delay-saved.Delay).Abs() <= wallclock.Tolerance
+		if hasSameDelay && (trusted.Sub(saved.Time).Abs() < interval || !a.InWindow()) {
 			continue
 		}
-		if err := work.Save(ctx, d, work.JobAgingTime, storedTime{trusted}); err != nil {
+		if err := work.Save(ctx, d, work.JobAgingTime, current); err != nil {
 			a.Logger.Debug("failed to store the lifecycle time; will retry", "drive", d.Num(), "err", err)
 			continue
 		}
-		a.timeSaved[d.Num()] = trusted
+		a.timeSaved[d.Num()] = current
 	}
 }
