@@ -94,6 +94,9 @@ func (s *Service) planSwitch(ctx context.Context, b object.Bucket) (*switchPlan,
 	if err := next.Validate(bucket.Enabled); err != nil {
 		return nil, err
 	}
+	if err := s.sender.CheckAllOnline(); err != nil {
+		return nil, err
+	}
 	versioned := b
 	versioned.Versioning = bucket.Enabled
 	for i := range next.Rules {
@@ -131,6 +134,10 @@ func (s *Service) planSwitch(ctx context.Context, b object.Bucket) (*switchPlan,
 func (s *Service) awaitIdleMirror(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
+	if err := s.sender.FinishWrites(ctx, name); err != nil {
+		return mirrorError(ctx, name, err)
+	}
+
 	hasChanges := func(x replicate.Status) bool { return x.Pending > 0 || x.Failed > 0 }
 	for {
 		surveys, err := s.sender.Survey(ctx, name)

@@ -54,6 +54,8 @@ type world struct {
 	remote *remote
 	down   atomic.Int32 // the number of a drive that is offline, or 0
 	rotten atomic.Bool  // all shard files appear damaged
+	// onlyAcceptor is the number of the only drive that receives Accept messages, or 0 for all.
+	onlyAcceptor atomic.Int32
 	// noLeader turns off the continuous surveys, which are slow if many keys are pending for long.
 	noLeader bool
 	// fileOperations counts the calls that would wake a sleeping disk.
@@ -151,6 +153,9 @@ func (w *world) Shards(num uint16) (node.Drive, bool) {
 	d, ok := w.set.Shards(num)
 	if !ok || int32(num) == w.down.Load() {
 		return nil, false
+	}
+	if only := w.onlyAcceptor.Load(); only != 0 && only != int32(num) {
+		return deafDrive{node.Codec(d)}, true
 	}
 	if w.rotten.Load() {
 		return rottenDrive{node.Codec(d)}, true
