@@ -6,9 +6,8 @@
 // of all routes. openapi.json describes the API, and docs/reference/admin-api.md is generated from
 // the comments of the routes and JSON types.
 //
-// Health checks and metrics are public, as probes and scrapers expect, unless Config.MetricsAllowed
-// restricts the metrics and the details of readiness. Public responses name no bucket, key or
-// account.
+// Health checks are public, as probes expect. Config.MetricsAllowed restricts their details and the
+// metrics. Public responses name no bucket, key or account.
 //
 // An admin request must be signed (Signature Version 4, any region, service s3) by a principal that
 // may perform the route's admin: action. The routes "may" and "usage/mine" accept any valid

@@ -224,8 +224,9 @@ func (h *Handler) ready(w http.ResponseWriter, r *http.Request) {
 			a.Status, a.Reason, status = "not ready", a.WritesReason, http.StatusServiceUnavailable
 		}
 	}
+	a.Degraded = len(a.Missing) > 0 || a.NoLeader != ""
 	if !h.metricsAllowed(r) {
-		a = adminapi.Readiness{Status: a.Status, Writes: a.Writes}
+		a = adminapi.Readiness{Status: a.Status, Writes: a.Writes, Degraded: a.Degraded}
 	}
 	writeJSON(w, status, a)
 }
@@ -233,8 +234,12 @@ func (h *Handler) ready(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) metrics(w http.ResponseWriter, r *http.Request) {
 	if !h.metricsAllowed(r) {
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		writeError(w, errs.E("admin.metrics", errs.Denied, "metrics are restricted: send the token from --metrics-token-file; "+
-			"if the server has no token, connect without a proxy, and to its --operator-address if it has one"))
+		var f adminapi.Failure
+		f.Error.Kind = errs.Denied.String()
+		f.Error.Message = "metrics are restricted: start the server with --metrics-token-file, and send that token as a bearer token. " +
+			"Without a token, connect without a proxy: to the --operator-address if there is one, " +
+			"and otherwise from a loopback address that is no --trusted-proxy, or from anywhere if the server has --public-metrics"
+		writeJSON(w, http.StatusUnauthorized, f)
 		return
 	}
 	h.Metrics.ServeHTTP(w, r)

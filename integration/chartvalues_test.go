@@ -47,6 +47,7 @@ func TestChartValues(t *testing.T) {
 	t.Parallel()
 	const first, others, controller = "StatefulSet/store-ostraka-first", "StatefulSet/store-ostraka", "Deployment/store-ostraka-rollout"
 	const state = `state={"users": {"a": {"keys": {"one": "secret:app/one", "two": "secret:app/two"}}}}`
+	const monitor = `serviceMonitor={"enabled": true}`
 	const sharedList = "--join=store-ostraka-first-0.store-ostraka-nodes:7000,store-ostraka-0.store-ostraka-nodes:7000," +
 		"store-ostraka-1.store-ostraka-nodes:7000 --expect=3"
 	for _, c := range []struct {
@@ -69,6 +70,14 @@ func TestChartValues(t *testing.T) {
 			"-nodes:7100 --cluster-secret-file=/etc/ostraka/cluster/secret --join=store-ostraka-0.", "--expect"},
 		{`firstNode={"port": 7100}`, others, "--join=store-ostraka-first-0.store-ostraka-nodes:7100", ""},
 		{`serviceMonitor={"enabled": true, "endpoint": {"interval": "1m"}},tlsSecret="tls"`, "ServiceMonitor/store-ostraka", "interval:1m", "scheme:http]"},
+		{monitor, "ServiceMonitor/store-ostraka", "authorization:map[credentials:map[key:token name:store-ostraka-metrics]]", ""},
+		{monitor, "Secret/store-ostraka-metrics", "data:map[token:", ""},
+		{monitor, first, "OSTRAKA_METRICS_TOKEN_FILE value:/etc/ostraka/metrics-token/token", "PUBLIC_METRICS"},
+		{monitor, others, "mountPath:/etc/ostraka/metrics-token name:metrics-token", ""},
+		{monitor, others, "name:metrics-token secret:map[defaultMode:288 secretName:store-ostraka-metrics]", ""},
+		{monitor + `,settings={"public-metrics": true}`, first, "OSTRAKA_PUBLIC_METRICS value:true", "metrics-token"},
+		{monitor + `,settings={"metrics-token-file": "/own"}`, "ServiceMonitor/store-ostraka", "", "authorization"},
+		{`serviceMonitor={"enabled": true, "endpoint": {"authorization": {"credentials": {"name": "own"}}}}`, first, "", "metrics-token"},
 		{state, first, "secretName:app", "state-secret-1"},
 		{state, others, "", "--apply"},
 		{state, "ConfigMap/store-ostraka-state", "two: file:/etc/ostraka/secrets/app/two", ""},

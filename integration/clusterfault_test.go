@@ -67,6 +67,7 @@ func (c *sites) newSite(role, zone string, drives int, args ...string) *site {
 	m.withTestLimits()
 	m.secret = filepath.Join(c.whole.TempDir(), "secret")
 	m.args = append(m.args, "--node-address", m.net.addr.String()+":7000", "--zone", zone, "--name", m.name, "--cluster-secret-file", m.secret)
+	m.args = append(m.args, "--public-metrics") // The test reads them from another namespace.
 	m.args = append(m.args, args...)
 	if c.first == nil {
 		c.first = m

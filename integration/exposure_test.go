@@ -52,8 +52,7 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m := newMember(t, "server", 1, nil, "z1", "--tls-cert", filepath.Join(dir, "c.pem"), "--tls-key", filepath.Join(dir, "k.pem"),
-		"--trusted-proxy", "127.0.0.1") // Without a proxy, other machines cannot read the metrics.
+	m := newMember(t, "server", 1, nil, "z1", "--tls-cert", filepath.Join(dir, "c.pem"), "--tls-key", filepath.Join(dir, "k.pem"))
 	pool := x509.NewCertPool()
 	pool.AddCert(cert)
 	m.scheme = "https"
@@ -65,7 +64,6 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 	m.says("setting=cluster-secret-file")
 	m.says("setting=tls-key")
 	m.says("the HTTPS certificate expires soon")
-	m.says("--operator-address")
 	if left, err := m.metric("ostraka_tls_certificate_days_left"); err != nil || left <= 0 || left > 1.0/24 {
 		t.Errorf("the certificate is valid for %v days, %v; want less than an hour", left, err)
 	}
@@ -104,8 +102,8 @@ func TestMetricsAndDetailsCanBeRestricted(t *testing.T) {
 	if code, body := s.ask("http://"+operator+"/-/ready", ""); code != 503 || !strings.Contains(body, "drives") {
 		t.Errorf("readiness at the operator's address is %d %s, want 503 with details", code, body)
 	}
-	if code, body := s.ask(s.url()+"/-/metrics", ""); code != 403 || strings.Contains(body, "ostraka_build_info") {
-		t.Errorf("metrics at the S3 address returned %d, want 403", code)
+	if code, body := s.ask(s.url()+"/-/metrics", ""); code != 401 || !strings.Contains(body, "--metrics-token-file") {
+		t.Errorf("metrics at the S3 address returned %d, want 401 with advice", code)
 	}
 	if code, _ := s.ask("http://"+operator+"/-/metrics", ""); code != 200 {
 		t.Errorf("metrics at the operator's address returned %d, want 200", code)
@@ -128,7 +126,7 @@ func TestMetricsAndDetailsCanBeRestricted(t *testing.T) {
 			}
 		}
 	}
-	answers(map[string]int{"": 403, token + "x": 403, token: 200})
+	answers(map[string]int{"": 401, token + "x": 401, token: 200})
 	// A leaked token is replaced by editing the file.
 	if err := os.WriteFile(file, []byte("another-"+token), 0o600); err != nil {
 		t.Fatal(err)
@@ -139,7 +137,7 @@ func TestMetricsAndDetailsCanBeRestricted(t *testing.T) {
 		}
 		return nil
 	})
-	answers(map[string]int{"": 403, token: 403})
+	answers(map[string]int{"": 401, token: 401})
 }
 
 // Clients that can reach only the S3 port must not learn bucket names.

@@ -144,7 +144,7 @@ func TestMinIOComposeForBackups(t *testing.T) {
 	t.Parallel()
 	s := newComposeStack(t, "backup")
 	s.up()
-	s.waitForLog("created the missing data directory", "MINIO_PROMETHEUS_AUTH_TYPE is not supported")
+	s.waitForLog("created the missing data directory", "MINIO_PROMETHEUS_AUTH_TYPE makes the metrics public")
 	s.setUp()
 	c := minioGoClient(t, s.addr, "backup", "a long phrase")
 	if mode, _, err := c.GetObjectRetention(t.Context(), "backups", "hello.txt", ""); err != nil || *mode != minio.Governance {

@@ -226,7 +226,6 @@ func (s *Server) run(ctx context.Context, set *Settings, p Process, opened func(
 	}()
 	machine.WarnReadable(cfg, log)
 	machine.WarnOfAnonymousVolumes(cfg, log)
-	access.WarnIfPublic(cfg, log)
 	// Listen before touching any drive, so that a start with an address in use does not create a
 	// store.
 	l, err := cfg.Network().Listen("tcp", cfg.Address)

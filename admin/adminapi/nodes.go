@@ -41,6 +41,9 @@ type NodeList struct {
 type Readiness struct {
 	Status string `json:"status"`           // "ready" or "not ready"
 	Reason string `json:"reason,omitempty"` // why the server is not ready
+	// Degraded is true if a part of the cluster or the leader is unavailable. Unlike the reasons, it is
+	// public.
+	Degraded bool `json:"degraded,omitempty"`
 	// descriptions of the unavailable parts of the cluster
 	Missing []string `json:"missing,omitempty"`
 	// Writes is true if all partitions are writable. Otherwise WritesReason or Reason explains why

@@ -168,6 +168,7 @@ type Server struct {
 	// Optional second listener for health checks, metrics and the admin API.
 	OperatorAddress  string `koanf:"operator-address"`
 	MetricsTokenFile string `koanf:"metrics-token-file"` // Protects metrics and readiness details.
+	PublicMetrics    bool   `koanf:"public-metrics"`     // Serves them to other machines without a token.
 	// Name of the --config file, if it contains the root secret key or the URLs of alerts.
 	SecretsFrom string `koanf:"-"`
 
@@ -294,6 +295,8 @@ func AddFlags(fs *pflag.FlagSet, role Role) {
 			fs.String(f.name, "", text(f.name, f.usage))
 		}
 	}
+	addSwitch(fs, "public-metrics", false, "let any client that connects without a proxy read metrics and readiness details. "+
+		"By default, only loopback clients can, unless you set --metrics-token-file or --operator-address")
 	addSwitch(fs, "tls-self-signed", false, "generate a self-signed certificate and serve HTTPS with it. If the --tls-cert and --tls-key files already exist, they are used instead")
 	if role == ServerRole {
 		fs.StringSlice("acme-name", nil, "obtain and renew a certificate for this host `NAME` from Let's Encrypt or --acme-directory. By setting this flag, you accept the CA's terms "+
@@ -585,6 +588,9 @@ func (s *Server) check(testing bool) error {
 	}
 	if s.Region == "" || strings.Trim(strings.ToLower(s.Region), "abcdefghijklmnopqrstuvwxyz0123456789-") != "" {
 		return bad("region %q must contain only letters, digits and hyphens", s.Region)
+	}
+	if s.PublicMetrics && s.restrictsMetrics() {
+		return bad("public-metrics conflicts with metrics-token-file and operator-address, which restrict the metrics: remove one of the settings")
 	}
 	if a := s.OperatorAddress; a != "" {
 		if host, port, err := net.SplitHostPort(a); err != nil || port == "" || strings.ContainsAny(host, " /") {

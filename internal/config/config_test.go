@@ -107,6 +107,7 @@ func TestInvalidSettingsAreRejectedByName(t *testing.T) {
 		{name: "a profile that is too wide", args: []string{"--profile", "250+6", "/d"}, says: "profile"},
 		{name: "a certificate without key", args: []string{"--tls-cert", "c", "/d"}, says: "must be set together"},
 		{name: "a switch that is neither on nor off", env: []string{"OSTRAKA_SIGV2=perhaps"}, args: []string{"/d"}, says: "sigv2: \"perhaps\" is neither true nor false (sigv2 is set by OSTRAKA_SIGV2)"},
+		{name: "public metrics with a token", args: []string{"--public-metrics", "--metrics-token-file", "t", "/d"}, says: "public-metrics conflicts"},
 		{name: "version 2 on and off", args: []string{"--sigv2", "--sigv2-presigned=false", "/d"}, says: "remove one of the two settings"},
 		{name: "an unknown log level", args: []string{"--log-level", "loud", "/d"}, says: "log-level"},
 		{name: "an unknown log format", args: []string{"--log-format", "xml", "/d"}, says: "log-format"},

@@ -11,16 +11,16 @@ func IsWellKnownPassword(user, password string) bool {
 	return password != "" && (password == user || slices.Contains(defaults, password))
 }
 
-// IsS3Exposed reports whether other machines can reach the S3 address, directly or through a declared proxy.
-func (s *Server) IsS3Exposed() bool {
-	return !isLoopbackAddress(s.Address) || len(s.PublicHosts)+len(s.TrustedProxies) > 0
+// IsExposed reports whether other machines can reach the S3 address or the console, which accepts
+// the same credentials, directly or through a declared proxy.
+func (s *Server) IsExposed() bool {
+	hasProxy := len(s.PublicHosts)+len(s.TrustedProxies) > 0
+	hasOwnAddress := s.ConsoleAddress != "" && s.ConsoleAddress != ConsoleOff
+	return hasProxy || !isLoopbackAddress(s.Address) || hasOwnAddress && !isLoopbackAddress(s.ConsoleAddress)
 }
 
-// IsExposed is like IsS3Exposed, but also covers the console, which accepts the same credentials.
-func (s *Server) IsExposed() bool {
-	hasOwnAddress := s.ConsoleAddress != "" && s.ConsoleAddress != ConsoleOff
-	return s.IsS3Exposed() || hasOwnAddress && !isLoopbackAddress(s.ConsoleAddress)
-}
+// restrictsMetrics reports whether a setting limits the metrics to operators.
+func (s *Server) restrictsMetrics() bool { return s.MetricsTokenFile != "" || s.OperatorAddress != "" }
 
 func isLoopbackAddress(address string) bool {
 	host, _, _ := net.SplitHostPort(address) // Validate rejects an invalid address.

@@ -66,7 +66,6 @@ var minioAlternatives = map[string]string{
 	"MINIO_STORAGE_CLASS_RRS":      "use --rrs-profile",
 	"MINIO_COMPRESSION_ENABLE":     "use `ostraka admin compression on BUCKET`",
 	"MINIO_KMS_KES_ENDPOINT":       "use --kms-file",
-	"MINIO_PROMETHEUS_AUTH_TYPE":   "metrics are at /-/metrics, and are public unless you set --metrics-token-file",
 	"MINIO_DEFAULT_BUCKETS":        "set it on a node with drives",
 
 	"MINIO_IDENTITY_LDAP_SERVER_ADDR":  "use --ldap-file",
@@ -316,6 +315,7 @@ func (m *minioSources) apply() (err error) {
 		return err
 	}
 	m.flags()
+	m.metrics()
 	m.defaultBuckets()
 	m.get("MINIO_OPTS", "MINIO_UPDATE") // Service files expand the first, and Ostraka never checks for updates.
 	for _, name := range slices.Sorted(maps.Keys(m.vars)) {
@@ -514,6 +514,21 @@ func (m *minioSources) switches() error {
 		}
 	}
 	return nil
+}
+
+// metrics applies MINIO_PROMETHEUS_AUTH_TYPE. It always warns, because scrapers need another path.
+func (m *minioSources) metrics() {
+	name, value := m.get("MINIO_PROMETHEUS_AUTH_TYPE")
+	switch {
+	case name == "":
+	case !strings.EqualFold(value, "public"):
+		m.warn("%s=%s is not supported and was ignored: set --metrics-token-file, and scrape /-/metrics", name, value)
+	case m.given("public-metrics") || m.s.restrictsMetrics():
+		m.warn("%s was ignored, because another setting controls access to /-/metrics", name)
+	default:
+		m.s.PublicMetrics = true
+		m.warn("%s makes the metrics public, but at /-/metrics instead of MinIO's paths", name)
+	}
 }
 
 // uploadExpiry applies the variables about abandoned multipart uploads.

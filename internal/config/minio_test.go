@@ -147,6 +147,32 @@ func TestExplicitDefaultsAreToldFromUnsetSettings(t *testing.T) {
 	}
 }
 
+func TestOnlyAnExplicitSettingMakesMetricsPublic(t *testing.T) {
+	const public = "MINIO_PROMETHEUS_AUTH_TYPE=public"
+	for _, c := range []struct {
+		args, env string
+		want      bool
+	}{
+		{"", "", false},
+		{"--public-metrics", "", true},
+		{"", "OSTRAKA_PUBLIC_METRICS=on", true},
+		{"", public, true},
+		{"", "MINIO_PROMETHEUS_AUTH_TYPE=jwt", false},
+		{"--compat aws", public, false},
+		{"--public-metrics=false", public, false},
+		{"--metrics-token-file token", public, false},
+		{"--operator-address :9002", public, false},
+	} {
+		s, _, err := loadMinIO(t, DrivesNew, c.args+" /d", minioRootVariables+c.env)
+		if err != nil {
+			t.Fatalf("%+v: %v", c, err)
+		}
+		if s.PublicMetrics != c.want {
+			t.Errorf("%+v: PublicMetrics is %t", c, s.PublicMetrics)
+		}
+	}
+}
+
 func TestCertificatesInSubdirectoriesCauseAWarning(t *testing.T) {
 	for file, want := range map[string]string{
 		"public.crt":             "",

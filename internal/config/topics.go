@@ -29,7 +29,7 @@ var topics = []struct {
 	{"Memory", []string{"cache-size", "metadata-cache-size", "memory-limit"}},
 	{"Logging", []string{"log-level", "log-format", "access-log", "access-log-format", "audit-log"}},
 	{"Alerts", []string{"alert-url", "alert-url-file", "heartbeat-url", "heartbeat-url-file", "alert-name"}},
-	{"Metrics and tracing", []string{"operator-address", "metrics-token-file", "trace-endpoint", "trace-sample", "trace-from"}},
+	{"Metrics and tracing", []string{"operator-address", "metrics-token-file", "public-metrics", "trace-endpoint", "trace-sample", "trace-from"}},
 	{"Shutdown", []string{"shutdown-delay", "shutdown-timeout"}},
 }
 

@@ -5,9 +5,9 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
-	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -20,10 +20,12 @@ import (
 )
 
 // MetricsAuth controls access to metrics and readiness details. If a token is configured, clients
-// must send it. Otherwise they must connect without a proxy, and to the operator address if one is
-// configured.
+// must send it. Otherwise they must connect without a proxy: to the operator address if one is
+// configured, and else from a loopback address, unless the metrics are public.
 type MetricsAuth struct {
 	operatorAddress bool                   // true if an operator address is configured
+	public          bool                   // true with --public-metrics
+	proxies         origin.Proxies         // the trusted proxies
 	token           func() (string, error) // returns the current token; nil if none is configured
 }
 
@@ -32,7 +34,7 @@ type viaOperatorAddress struct{}
 
 // NewMetricsAuth returns a MetricsAuth. It fails if a configured token file is invalid.
 func NewMetricsAuth(cfg *config.Server, read func(string) ([]byte, error)) (*MetricsAuth, error) {
-	l := &MetricsAuth{operatorAddress: cfg.OperatorAddress != ""}
+	l := &MetricsAuth{operatorAddress: cfg.OperatorAddress != "", public: cfg.PublicMetrics, proxies: cfg.Proxies}
 	if cfg.MetricsTokenFile == "" {
 		return l, nil
 	}
@@ -92,10 +94,7 @@ const minToken = 16
 // Allow reports whether r may read metrics and readiness details.
 func (l *MetricsAuth) Allow(r *http.Request) bool {
 	if l.token == nil {
-		if origin.IsProxied(r.Header) { // An Ingress or a load balancer often publishes every path.
-			return false
-		}
-		return !l.operatorAddress || r.Context().Value(viaOperatorAddress{}) != nil
+		return l.allowWithoutToken(r)
 	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	is, err := l.token()
@@ -106,17 +105,24 @@ func (l *MetricsAuth) Allow(r *http.Request) bool {
 	return strings.EqualFold(scheme, "Bearer") && subtle.ConstantTimeCompare(got[:], want[:]) == 1
 }
 
-// Restricted reports whether the metrics are limited to operators. That is always true for the node
-// role, whose address serves no S3 clients.
-func (l *MetricsAuth) Restricted(cfg *config.Server) bool {
-	return l.token != nil || l.operatorAddress || cfg.Role == config.NodeRole
+func (l *MetricsAuth) allowWithoutToken(r *http.Request) bool {
+	switch {
+	case origin.IsProxied(r.Header): // An Ingress or a load balancer often publishes every path.
+		return false
+	case l.operatorAddress:
+		return r.Context().Value(viaOperatorAddress{}) != nil
+	case l.public:
+		return true
+	}
+	peer, err := netip.ParseAddrPort(r.RemoteAddr)
+	return err == nil && peer.Addr().IsLoopback() && !l.proxies.Sent(r)
 }
 
-// WarnIfPublic logs a warning if unauthenticated clients on other machines can read the metrics.
-func (l *MetricsAuth) WarnIfPublic(cfg *config.Server, log *slog.Logger) {
-	if !l.Restricted(cfg) && cfg.IsS3Exposed() {
-		log.Warn("metrics and readiness details are public at the S3 address: set --operator-address or --metrics-token-file to restrict them", "address", cfg.Address)
-	}
+// Restricted reports whether the metrics are limited to operators, so that they may contain the
+// names of buckets and accounts. A loopback peer of the S3 address is not enough for that, because
+// it can be a proxy that adds no header. The address of the node role serves no S3 clients.
+func (l *MetricsAuth) Restricted(cfg *config.Server) bool {
+	return l.token != nil || l.operatorAddress || cfg.Role == config.NodeRole && !l.public
 }
 
 // operatorHandler returns the handler of the operator address. It passes paths under /-/ to h, and

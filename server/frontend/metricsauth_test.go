@@ -2,15 +2,15 @@ package frontend
 
 import (
 	"context"
-	"log/slog"
 	"net/http/httptest"
-	"strings"
+	"net/netip"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/ostraka/ostraka/internal/config"
+	"github.com/ostraka/ostraka/internal/origin"
 )
 
 // Changes to the metrics token file must take effect without a restart. If the file has no valid
@@ -45,21 +45,35 @@ func TestTokenIsReloadedFromItsFile(t *testing.T) {
 	})
 }
 
-func TestPublicMetricsWarningNeedsOtherMachines(t *testing.T) {
+func TestMetricsWithoutATokenNeedALoopbackPeerOrASetting(t *testing.T) {
+	proxied := config.Server{}
+	proxied.Proxies = origin.Proxies{netip.MustParsePrefix("127.0.0.2/32")}
 	for _, c := range []struct {
-		address string
-		proxies []string
-		want    bool
+		name           string
+		cfg            config.Server
+		peer           string
+		allowed, names bool
 	}{
-		{"127.0.0.1:9000", nil, false}, {"[::1]:9000", nil, false}, {"localhost:9000", nil, false},
-		{":9000", nil, true}, {"10.0.0.1:9000", nil, true}, {"127.0.0.1:9000", []string{"127.0.0.1"}, true},
+		{name: "loopback", peer: "127.0.0.1:1", allowed: true},
+		{name: "IPv6 loopback", peer: "[::1]:1", allowed: true},
+		{name: "mapped loopback", peer: "[::ffff:127.0.0.1]:1", allowed: true},
+		{name: "another machine", peer: "10.0.0.1:1"},
+		{name: "unknown peer"},
+		{name: "trusted proxy on loopback", cfg: proxied, peer: "127.0.0.2:1"},
+		{name: "loopback next to a trusted proxy", cfg: proxied, peer: "127.0.0.1:1", allowed: true},
+		{name: "public", cfg: config.Server{PublicMetrics: true}, peer: "10.0.0.1:1", allowed: true},
+		{name: "node role", cfg: config.Server{Role: config.NodeRole}, peer: "10.0.0.1:1", names: true},
+		{name: "public node role", cfg: config.Server{Role: config.NodeRole, PublicMetrics: true}, peer: "10.0.0.1:1", allowed: true},
+		{name: "S3 address next to an operator address", cfg: config.Server{OperatorAddress: ":1"}, peer: "127.0.0.1:1", names: true},
 	} {
-		var log strings.Builder
-		cfg := &config.Server{Address: c.address}
-		cfg.TrustedProxies = c.proxies
-		new(MetricsAuth).WarnIfPublic(cfg, slog.New(slog.NewTextHandler(&log, nil)))
-		if got := log.Len() > 0; got != c.want {
-			t.Errorf("%+v: the log is %q", c, &log)
+		l, err := NewMetricsAuth(&c.cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := httptest.NewRequest("GET", "/-/metrics", nil)
+		r.RemoteAddr = c.peer
+		if allowed, names := l.Allow(r), l.Restricted(&c.cfg); allowed != c.allowed || names != c.names {
+			t.Errorf("%s: Allow is %t and Restricted is %t, want %t and %t", c.name, allowed, names, c.allowed, c.names)
 		}
 	}
 }
@@ -71,11 +85,12 @@ func TestMetricsRequestsThroughAProxyNeedAToken(t *testing.T) {
 		ctx := context.WithValue(t.Context(), viaOperatorAddress{}, true)
 		r := httptest.NewRequestWithContext(ctx, "GET", "/-/metrics", nil)
 		r.Header.Set("Authorization", "Bearer "+token)
+		r.RemoteAddr = "127.0.0.1:1"
 		isDirect := header == ""
 		if !isDirect {
 			r.Header.Set(header, "value")
 		}
-		for _, withoutToken := range []*MetricsAuth{{}, {operatorAddress: true}} {
+		for _, withoutToken := range []*MetricsAuth{{}, {public: true}, {operatorAddress: true}} {
 			if got := withoutToken.Allow(r); got != isDirect {
 				t.Errorf("with the header %q, %+v allows the request: %v, want %v", header, withoutToken, got, isDirect)
 			}

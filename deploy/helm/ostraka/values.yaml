@@ -98,7 +98,7 @@ ingress:
   extraHosts: []           # Further names of the S3 API, such as "*.s3.example.net".
   tls: []                  # As in an Ingress: [{secretName: s3-tls, hosts: [s3.example.net]}]
 
-# A ServiceMonitor for the Prometheus Operator.
+# A ServiceMonitor for the Prometheus Operator. The chart generates a metrics token for it.
 serviceMonitor:
   enabled: false
   labels: {}

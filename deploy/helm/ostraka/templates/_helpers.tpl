@@ -118,7 +118,18 @@ label of the pods records it, because they outlive a StatefulSet that is deleted
 {{- with $affinity }}{{ toYaml . }}{{ end }}
 {{- end }}
 
-{{- /* The server settings as JSON: those that the Ingress and the alerts imply, overridden by "settings". */}}
+{{- /*
+The name of the Secret with the chart's metrics token, or nothing. The ServiceMonitor gets one unless
+the values specify credentials for it, or control access to the metrics.
+*/}}
+{{- define "ostraka.metricsSecret" -}}
+{{- $endpoint := pick ((.Values.serviceMonitor).endpoint | default dict) "authorization" "bearerTokenFile" "bearerTokenSecret" }}
+{{- $settings := pick (.Values.settings | default dict) "metrics-token-file" "operator-address" "public-metrics" }}
+{{- $chosen := concat (values $endpoint) (values $settings) | compact }}
+{{- if and (.Values.serviceMonitor).enabled (not $chosen) }}{{ include "ostraka.name" . }}-metrics{{ end }}
+{{- end }}
+
+{{- /* The server settings as JSON: those that other values imply, overridden by "settings". */}}
 {{- define "ostraka.settings" -}}
 {{- $implied := dict }}
 {{- with .Values.ingress }}
@@ -136,6 +147,7 @@ label of the pods records it, because they outlive a StatefulSet that is deleted
 {{- $_ := set $implied "alert-name" (printf "%s/%s" .Release.Namespace .Release.Name | trunc 100) }}
 {{- else if (.Values.alerts).heartbeatKey }}{{ fail "alerts.heartbeatKey requires alerts.secret" }}
 {{- end }}
+{{- if include "ostraka.metricsSecret" . }}{{ $_ := set $implied "metrics-token-file" "/etc/ostraka/metrics-token/token" }}{{ end }}
 {{- include "ostraka.override" (dict "defaults" $implied "values" .Values.settings) }}
 {{- end }}
 

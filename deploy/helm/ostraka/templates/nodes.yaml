@@ -15,6 +15,7 @@
 {{- $claims := include "ostraka.claims" . | fromJsonArray }}
 {{- $settings := include "ostraka.settings" . | fromJson }}
 {{- if and .Values.state $settings.apply }}{{ fail "state and settings.apply both specify a state file; remove one of them" }}{{ end }}
+{{- $metricsSecret := include "ostraka.metricsSecret" . }}
 {{- $tokens := ne (toString .Values.serviceAccountTokens) "false" }}
 {{- range $set := $sets }}
 {{- /*
@@ -166,6 +167,9 @@ spec:
             {{- if ($root.Values.alerts).secret }}
             - {name: alerts, mountPath: /etc/ostraka/alerts, readOnly: true}
             {{- end }}
+            {{- if $metricsSecret }}
+            - {name: metrics-token, mountPath: /etc/ostraka/metrics-token, readOnly: true}
+            {{- end }}
             {{- if $state }}
             - {name: state, mountPath: /etc/ostraka/state, readOnly: true}
             {{- end }}
@@ -186,6 +190,9 @@ spec:
         {{- end }}
         {{- with ($root.Values.alerts).secret }}
         - {name: alerts, secret: {secretName: {{ tpl . $root | quote }}, defaultMode: 0440}}
+        {{- end }}
+        {{- with $metricsSecret }}
+        - {name: metrics-token, secret: {secretName: {{ . }}, defaultMode: 0440}}
         {{- end }}
         {{- if $state }}
         - {name: state, configMap: {name: {{ $name }}-state}}
