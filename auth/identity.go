@@ -33,6 +33,9 @@ type Identity struct {
 	// AccountEpoch, if set, identifies the last revocation of the account's sessions. Only the
 	// identities that are stored with jobs have it.
 	AccountEpoch *int64 `json:",omitempty"`
+	// Revisions, if set, has the revisions of the documents by which a node has confirmed the identity
+	// to this gateway. It is a pointer so that identities are comparable.
+	Revisions *[]uint64 `json:"-"`
 }
 
 // Session contains the attributes of temporary credentials.

@@ -8,6 +8,11 @@ import (
 
 type startKey struct{}
 
+// WithRequestStart returns a context for which RequestStart returns start.
+func WithRequestStart(ctx context.Context, start time.Time) context.Context {
+	return context.WithValue(ctx, startKey{}, start)
+}
+
 // RequestStart returns the start of the request whose credentials Recheck is looking up with ctx. A key
 // source must judge the expiry of a key by that time.
 func RequestStart(ctx context.Context) (start time.Time, ok bool) {
@@ -15,11 +20,17 @@ func RequestStart(ctx context.Context) (start time.Time, ok bool) {
 	return start, ok
 }
 
+// rechecker is a SessionSigningKeySource that can detect the revocation of an identity that it has
+// returned.
+type rechecker interface {
+	// Recheck returns the current form of id. Its errors are those of SigningKey.
+	Recheck(ctx context.Context, id *Identity) (Identity, error)
+}
+
 // Recheck returns an error if credentials that v has verified were revoked or changed since. Their
-// expiry counts only at the start of the request. A process without secrets cannot tell, and relies on
-// the lifetime of its cached signing keys. Every error is an *Error.
+// expiry counts only at the start of the request. Every error is an *Error.
 func (v *Verifier) Recheck(ctx context.Context, id *Identity, start time.Time) error {
-	if err := v.recheck(context.WithValue(ctx, startKey{}, start), id); err != nil {
+	if err := v.recheck(WithRequestStart(ctx, start), id); err != nil {
 		return err
 	}
 	return nil
@@ -27,10 +38,10 @@ func (v *Verifier) Recheck(ctx context.Context, id *Identity, start time.Time) e
 
 func (v *Verifier) recheck(ctx context.Context, id *Identity) *Error {
 	const op = "auth.Recheck"
-	if id.Anonymous || v.cfg.SessionSigningKeys != nil {
+	if id.Anonymous {
 		return nil
 	}
-	_, now, err := v.lookup(ctx, op, KeyClaim{id.AccessKeyID, id.SessionToken})
+	now, err := v.currentIdentity(ctx, op, id)
 	if err != nil {
 		return err
 	}
@@ -39,6 +50,20 @@ func (v *Verifier) recheck(ctx context.Context, id *Identity) *Error {
 		return reject(op, ReasonUnavailable, "The credentials changed during the request. Please try again.")
 	}
 	return nil
+}
+
+// currentIdentity looks up the credentials of id again.
+func (v *Verifier) currentIdentity(ctx context.Context, op string, id *Identity) (Identity, *Error) {
+	claim := KeyClaim{id.AccessKeyID, id.SessionToken}
+	switch source := v.cfg.SessionSigningKeys.(type) {
+	case nil:
+		_, now, err := v.lookup(ctx, op, claim)
+		return now, err
+	case rechecker:
+		now, err := source.Recheck(ctx, id)
+		return known(op, claim, now, err)
+	}
+	return *id, nil
 }
 
 // confirm runs Config.Refresh for a verified request, and then checks its credentials again.

@@ -125,9 +125,18 @@ func TestIAMUsersThroughGateway(t *testing.T) {
 	s.wantS3(ann, "DELETE /shared/a", "AccessDenied")
 	s.queryAs(rootCredentials, http.StatusOK, "iam:DeleteUserPolicy", "UserName", "ann", "PolicyName", "ann")
 	poll(t, time.Minute, time.Second, "the gateway to apply the deletion of the policy", write("AccessDenied"))
-	t.Run("a revoked key is rejected within a minute", func(t *testing.T) {
-		needLong(t, "a gateway caches a key for another minute")
-		s.queryAs(rootCredentials, http.StatusOK, "iam:UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKeyID, "Status", "Inactive")
-		poll(t, 90*time.Second, time.Second, "the key to be rejected", write("InvalidAccessKeyId"))
-	})
+
+	// The gateway has cached each of these credentials when they are revoked.
+	setStatus := func(status string) {
+		s.queryAs(rootCredentials, http.StatusOK, "iam:UpdateAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKeyID, "Status", status)
+	}
+	session := s.sessionOf(ann)
+	s.wantS3(session, "PUT /shared/a", "AccessDenied")
+	setStatus("Inactive")
+	s.wantS3(ann, "PUT /shared/a", "InvalidAccessKeyId")
+	s.wantS3(session, "PUT /shared/a", "InvalidToken")
+	setStatus("Active")
+	s.wantS3(ann, "PUT /shared/a", "AccessDenied")
+	s.queryAs(rootCredentials, http.StatusOK, "iam:DeleteAccessKey", "UserName", "ann", "AccessKeyId", ann.AccessKeyID)
+	s.wantS3(ann, "PUT /shared/a", "InvalidAccessKeyId")
 }

@@ -243,7 +243,6 @@ func TestKeysReplacedInTheSettingsAreRejected(t *testing.T) {
 	told.given(next)
 	restart(node)
 	restart(told)
-	restart(asks) // A gateway caches the nodes' responses for a minute.
 	check := func(when string) {
 		t.Helper()
 		for name, m := range map[string]*member{"with settings": told, "without": asks} {

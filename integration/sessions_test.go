@@ -50,7 +50,7 @@ func (s *server) sessionOf(who aws.Credentials) aws.Credentials {
 }
 
 // expectCredentials checks that each server accepts or rejects the credentials. The servers may need a
-// moment to receive a change, but not as long as a gateway caches a key.
+// moment to receive a change.
 func expectCredentials(t *testing.T, what string, valid bool, who aws.Credentials, servers ...*server) {
 	t.Helper()
 	for i, s := range servers {

@@ -1,15 +1,18 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/auth/iam"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/freshness"
@@ -18,7 +21,7 @@ import (
 
 // Gateways store no secrets. For each access key that signs a request, a gateway asks a node for
 // the key's identity and for the signing key of the day, region and service, and caches the result
-// for a minute. A revoked key therefore works on a gateway for up to one more minute.
+// for up to a minute. It asks again as soon as a document that the result depends on has changed.
 //
 // An attacker who compromises a gateway can forge signatures for that day, but cannot use them to
 // obtain secrets (see adminapi.SecretsRegion) or to create access keys, because nodes verify IAM and
@@ -47,7 +50,7 @@ func (m *Manager) ConfigureVerifier(c *auth.Config, source freshness.Source) {
 		c.SessionSigningKeys = m.remoteKeys(c.SessionKeys)
 	default:
 		// Gateways get the cluster's root keys, not those in the settings of this node.
-		all := freshKeys{allKeys{&m.Root.stored, m}, source.Prove, refresh}
+		all := revisionKeys{freshKeys{allKeys{&m.Root.stored, m}, source.Prove, refresh}, m.documents}
 		serve := func(method rpc.Method, answer func(context.Context, []byte) ([]byte, error)) {
 			mesh.Handle(method, func(ctx context.Context, q []byte) ([]byte, error) {
 				if err := proveForGateway(ctx, source.Prove, &m.Root.stored, q); err != nil {
@@ -63,10 +66,42 @@ func (m *Manager) ConfigureVerifier(c *auth.Config, source freshness.Source) {
 	}
 }
 
+func (m *Manager) documents() iam.Snapshot { return m.c.Control.State() }
+
+// revisionKeys sets the Revisions of the identities that a node returns to gateways.
+type revisionKeys struct {
+	auth.SessionKeySource
+	state func() iam.Snapshot
+}
+
+// Secret implements auth.SessionKeySource.
+func (k revisionKeys) Secret(ctx context.Context, c auth.KeyClaim) (string, auth.Identity, bool) {
+	before := k.state() // A later state could contain a revocation that the lookup has not seen.
+	secret, id, ok := k.SessionKeySource.Secret(ctx, c)
+	id.Revisions = new(credentialRevisions(before, &id))
+	return secret, id, ok
+}
+
+// credentialRevisions is like iam.CredentialRevisions, but also covers the root keys.
+func credentialRevisions(st iam.Snapshot, id *auth.Identity) []uint64 {
+	list := iam.CredentialRevisions(st, id)
+	if o := id.Origin; o != nil && o.User == "" {
+		root, _ := st.Document(rootCollection.Name, rootDocument)
+		given, _ := st.Document(givenCollection.Name, changedPrefix+o.Key)
+		list = append(list, root.Revision, given.Revision)
+	}
+	return list
+}
+
+// isCurrent reports whether the documents by which a node has confirmed id are those in st.
+func isCurrent(st iam.Snapshot, id *auth.Identity) bool {
+	return id.Revisions != nil && slices.Equal(*id.Revisions, credentialRevisions(st, id))
+}
+
 // remoteKeys returns the access key source of a gateway. It tries the keys in local first, and
 // otherwise asks a node.
 func (m *Manager) remoteKeys(local auth.SessionKeySource) *remoteKeys {
-	keys := newRemoteKeys(local, m.c.Mesh.CallAnyNode)
+	keys := newRemoteKeys(local, m.documents, m.c.Mesh.CallAnyNode)
 	if m.Root.FromSettings() { // No other root keys work in this process.
 		keys.refuses = func(id auth.Identity) bool { return id.Root && id.AccountID == m.Root.operator.Canonical }
 	}
@@ -81,12 +116,17 @@ type keyRequest struct {
 	Scope     auth.Scope `json:"scope,omitzero"`
 	Signature string     `json:"signature,omitempty"`
 	Texts     []string   `json:"texts,omitempty"`
+	// Start, if set, is the start of a running request, by which the node judges the key's expiry. The
+	// response then has only the identity. Nodes of release 0.8.0 ignore it.
+	Start time.Time `json:"start,omitzero"`
 }
 
 type keyResponse struct {
 	Identity auth.Identity `json:"identity"`
 	Key      []byte        `json:"key,omitempty"`
 	Which    int           `json:"which,omitempty"`
+	// Revisions carries Identity.Revisions. Nodes of release 0.8.0 omit it.
+	Revisions *[]uint64 `json:"revisions,omitempty"`
 }
 
 // serveSigningKey responds to a gateway's request for a signing key. It derives keys only for dates
@@ -104,7 +144,11 @@ func serveSigningKey(ctx context.Context, keys auth.SessionKeySource, payload []
 	if err != nil || day.Before(now.Add(-oldestScope)) || day.After(now.Add(24*time.Hour)) {
 		return nil, errs.E(op, errs.Invalid, "the date of the signature is outside the accepted range")
 	}
-	b, err := json.Marshal(keyResponse{Identity: id, Key: q.Scope.SigningKey(secret)})
+	response := keyResponse{Identity: id, Revisions: id.Revisions}
+	if q.Start.IsZero() {
+		response.Key = q.Scope.SigningKey(secret)
+	}
+	b, err := json.Marshal(response)
 	return b, errs.As(op, errs.Internal, err)
 }
 
@@ -115,13 +159,16 @@ func serveSignedV2(ctx context.Context, keys auth.SessionKeySource, payload []by
 	if err != nil {
 		return nil, err
 	}
-	b, err := json.Marshal(keyResponse{Identity: id, Which: auth.SignedV2(secret, q.Signature, q.Texts)})
+	b, err := json.Marshal(keyResponse{Identity: id, Revisions: id.Revisions, Which: auth.SignedV2(secret, q.Signature, q.Texts)})
 	return b, errs.As(op, errs.Internal, err)
 }
 
 func resolveKeyRequest(ctx context.Context, op string, keys auth.SessionKeySource, payload []byte) (q keyRequest, secret string, id auth.Identity, err error) {
 	if err := json.Unmarshal(payload, &q); err != nil {
 		return q, "", id, errs.As(op, errs.Invalid, err)
+	}
+	if !q.Start.IsZero() && q.Texts == nil {
+		ctx = auth.WithRequestStart(ctx, q.Start)
 	}
 	secret, id, ok := keys.Secret(ctx, auth.KeyClaim{AccessKeyID: q.AccessKey, SessionToken: q.Token})
 	if !ok {
@@ -134,6 +181,8 @@ func resolveKeyRequest(ctx context.Context, op string, keys auth.SessionKeySourc
 type remoteKeys struct {
 	own auth.SessionKeySource // keys from this process's settings, which take precedence
 	ask func(ctx context.Context, method rpc.Method, payload []byte) ([]byte, error)
+	// state returns the gateway's copy of the control plane.
+	state func() iam.Snapshot
 	// refuses, if set, reports whether this gateway must reject an identity that the nodes accept.
 	refuses func(auth.Identity) bool
 	now     func() time.Time
@@ -142,7 +191,9 @@ type remoteKeys struct {
 	mu     sync.Mutex // guards the fields below
 	cached map[cacheKey]*cachedKey
 	// access keys that a node has confirmed, with the time of the last lookup
-	known map[string]time.Time
+	known   map[string]time.Time
+	mark    any    // the last DocumentsMark
+	changes uint64 // counts the marks, so that no entry retains the documents of an old state
 }
 
 type cacheKey struct {
@@ -158,12 +209,15 @@ type cachedKey struct {
 	err    error
 	asked  time.Time // The result is at least as new as this time.
 	until  time.Time
+	// checked is the value of remoteKeys.changes at which the entry was last current, or 0.
+	checked uint64
 }
 
 var _ auth.SessionSigningKeySource = (*remoteKeys)(nil)
 
-func newRemoteKeys(own auth.SessionKeySource, ask func(context.Context, rpc.Method, []byte) ([]byte, error)) *remoteKeys {
-	return &remoteKeys{own: own, ask: ask, now: time.Now, asked: make(chan struct{}, maxUnknownLookups), cached: map[cacheKey]*cachedKey{}, known: map[string]time.Time{}}
+func newRemoteKeys(own auth.SessionKeySource, state func() iam.Snapshot, ask func(context.Context, rpc.Method, []byte) ([]byte, error)) *remoteKeys {
+	return &remoteKeys{own: own, ask: ask, state: state, now: time.Now,
+		asked: make(chan struct{}, maxUnknownLookups), cached: map[cacheKey]*cachedKey{}, known: map[string]time.Time{}}
 }
 
 // SigningKey implements auth.SessionSigningKeySource. Concurrent requests for the same key share
@@ -195,8 +249,22 @@ func (a *remoteKeys) find(of cacheKey) (k *cachedKey, mine bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.now()
-	if k := a.cached[of]; k != nil && (k.until.IsZero() || now.Before(k.until)) {
-		return k, false
+	st := a.state()
+	if mark := st.DocumentsMark(); mark != a.mark {
+		a.mark = mark
+		a.changes++
+	}
+	if k := a.cached[of]; k != nil {
+		// Pending and failed lookups have no revisions, so any change outdates them.
+		if k.checked != a.changes && isCurrent(st, &k.answer.Identity) {
+			k.checked = a.changes
+			if expiry := iam.KeyExpiry(st, &k.answer.Identity); !expiry.IsZero() && expiry.Before(k.until) {
+				k.until = expiry
+			}
+		}
+		if k.checked == a.changes && (k.until.IsZero() || now.Before(k.until)) {
+			return k, false
+		}
 	}
 	if len(a.cached) >= maxKeys {
 		maps.DeleteFunc(a.cached, func(_ cacheKey, k *cachedKey) bool { return !k.until.IsZero() && !now.Before(k.until) })
@@ -206,7 +274,7 @@ func (a *remoteKeys) find(of cacheKey) (k *cachedKey, mine bool) {
 		// keys are looked up again when they are next used.
 		clear(a.cached)
 	}
-	k = &cachedKey{done: make(chan struct{}), asked: now}
+	k = &cachedKey{done: make(chan struct{}), asked: now, checked: a.changes}
 	a.cached[of] = k
 	return k, true
 }
@@ -218,12 +286,35 @@ func (a *remoteKeys) storeResult(k *cachedKey, answer keyResponse, err error) {
 	switch {
 	case err == nil:
 		k.until = k.asked.Add(keyLife)
+		k.checked = 0 // The node may have been behind this gateway, so compare the revisions at the next use.
 	case errs.Is(err, errs.NotFound):
 		k.until = a.now().Add(unknownLife)
 	default:
 		k.until = a.now() // Do not cache the error.
 	}
 	close(k.done)
+}
+
+// Recheck returns the current form of an identity, for auth.Verifier.Recheck. It asks a node only if
+// a document that the identity depends on has changed.
+func (a *remoteKeys) Recheck(ctx context.Context, id *auth.Identity) (auth.Identity, error) {
+	if id.Revisions == nil || isCurrent(a.state(), id) { // Keys from the settings have no revisions.
+		return *id, nil
+	}
+	claim := auth.KeyClaim{AccessKeyID: id.AccessKeyID, SessionToken: id.SessionToken}
+	scope := auth.Scope{Day: a.now().UTC().Format("20060102"), Service: "s3"}
+	_, now, err := a.SigningKey(ctx, claim, scope)
+	start, hasStart := auth.RequestStart(ctx)
+	if !errs.Is(err, errs.NotFound) || !hasStart {
+		return now, err
+	}
+
+	// The key may merely have expired since the start of the request.
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	q := keyRequest{AccessKey: id.AccessKeyID, Token: id.SessionToken, Scope: scope, Start: start}
+	answer, err := a.lookUp(ctx, peer.MethodSigningKey, q)
+	return answer.Identity, err
 }
 
 // SignedV2 implements auth.SessionSigningKeySource.
@@ -254,9 +345,13 @@ func (a *remoteKeys) lookUp(ctx context.Context, method rpc.Method, q keyRequest
 	if err != nil {
 		return answer, errs.As(op, errs.Internal, err)
 	}
+	before := a.state()
 	raw, err := a.ask(ctx, method, payload)
 	if err == nil {
 		err = errs.As(op, errs.Unavailable, json.Unmarshal(raw, &answer))
+	}
+	if err == nil {
+		answer.Identity.Revisions = cmp.Or(answer.Revisions, new(credentialRevisions(before, &answer.Identity)))
 	}
 	if err == nil && a.refuses != nil && a.refuses(answer.Identity) {
 		answer, err = keyResponse{}, errs.E(op, errs.NotFound, "this process accepts only the root keys set in its own configuration")

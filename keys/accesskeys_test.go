@@ -9,6 +9,8 @@ import (
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/auth"
+	"github.com/ostraka/ostraka/auth/iam"
+	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/rpc"
 )
@@ -30,8 +32,12 @@ func (noKeys) Secret(context.Context, auth.KeyClaim) (string, auth.Identity, boo
 	return "", auth.Identity{}, false
 }
 
-// A gateway must ask a node for a key only once a minute, regardless of the request rate. A revoked
-// key must stop working within that minute.
+func snapshotOf(docs *clustertest.Documents) func() iam.Snapshot {
+	return func() iam.Snapshot { return docs.Now() }
+}
+
+// A gateway must ask a node for a key only once a minute, regardless of the request rate. A key
+// must stop working within that minute even if the gateway misses its revocation.
 func TestGatewayCachesAKeyForAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := new(changing)
@@ -39,7 +45,7 @@ func TestGatewayCachesAKeyForAMinute(t *testing.T) {
 		node.secret.Store(&secret)
 		var asked atomic.Int32
 		down := atomic.Bool{}
-		keys := newRemoteKeys(noKeys{}, func(ctx context.Context, _ rpc.Method, q []byte) ([]byte, error) {
+		keys := newRemoteKeys(noKeys{}, snapshotOf(new(clustertest.Documents)), func(ctx context.Context, _ rpc.Method, q []byte) ([]byte, error) {
 			asked.Add(1)
 			time.Sleep(10 * time.Millisecond)
 			if down.Load() {

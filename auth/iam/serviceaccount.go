@@ -111,7 +111,7 @@ func (u *User) restrict(p *policy.Principal, id *auth.Identity) error {
 	if !id.ServiceAccount {
 		return nil
 	}
-	// A gateway caches identities, so the key may have been deleted together with its policy.
+	// Since the request was verified, the key may have been deleted together with its policy.
 	k := u.Key(id.AccessKeyID)
 	if id.Session != nil && id.Origin != nil {
 		k = u.Key(id.Origin.Key)

@@ -252,7 +252,7 @@ func rotateAccessKeyCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 		Use:   "rotate KEY",
 		Short: "Replace an access key with one that has the same limits",
 		Long: `Creates an access key with the user, the restriction and the expiry of KEY, and prints it as shell
-exports. KEY and its sessions stop working immediately, or within a minute on gateways.
+exports. KEY and its sessions stop working immediately.
 
 With --keep, KEY works for that much longer, but it can no longer use temporary credentials or the
 console. To end it earlier, disable it. Do not use --keep for a key that has leaked.
@@ -274,7 +274,7 @@ that still use it. You need iam:CreateAccessKey and iam:UpdateAccessKey.`,
 			return err
 		}
 
-		fate := "no longer works, except on gateways for up to a minute"
+		fate := "no longer works"
 		if keep > 0 {
 			fate = "stops working by " + cli.Moment(new(time.Now().Add(keep)))
 		}
@@ -285,10 +285,9 @@ that still use it. You need iam:CreateAccessKey and iam:UpdateAccessKey.`,
 
 func disableAccessKeyCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	c := &cobra.Command{
-		Use:   "disable KEY",
-		Short: "Deactivate an access key",
-		Long: `KEY and its sessions stop working immediately, or within a minute on gateways. You need
-iam:UpdateAccessKey.`,
+		Use:     "disable KEY",
+		Short:   "Deactivate an access key",
+		Long:    `KEY and its sessions stop working immediately. You need iam:UpdateAccessKey.`,
 		Example: "  ostraka admin access-key disable AKIAIOSFODNN7EXAMPLE",
 	}
 	return actOnKey(c, e, func(ctx context.Context, key *selectedKey) error { return key.setStatus(ctx, p.Stdout, "Inactive") })

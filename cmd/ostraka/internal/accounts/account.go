@@ -28,7 +28,7 @@ Each account has its own buckets, users, roles and policies, which its root user
 "aws iam". All accounts share one namespace for bucket names.`, "missing argument: name of the new account", `  eval "$(ostraka admin account create research)"
   aws --endpoint-url http://127.0.0.1:9000 iam create-user --user-name ann`),
 		accountKeyCommand(p, e, "key", "Replace the credentials of an account's root user", `Generates and prints new credentials for the root user of ACCOUNT (a name or ID). The old
-credentials stop working immediately on storage nodes, and within a minute on gateways.`, "missing argument: account name or ID", `  eval "$(ostraka admin account key research)"`),
+credentials stop working immediately.`, "missing argument: account name or ID", `  eval "$(ostraka admin account key research)"`),
 		accountChangeCommand(p, e, "close", "Disable all access keys and sessions of an account", `Closes ACCOUNT (a name or ID). Its buckets are kept, but are inaccessible until you reopen the
 account.`, "closed"),
 		accountSessionsCommand(p, e),
@@ -90,7 +90,7 @@ func accountSessionsCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
 	c := &cobra.Command{
 		Use: "end-sessions ACCOUNT", Short: "Revoke the temporary credentials of an account, user or role",
 		Long: `Revokes the existing sessions of ACCOUNT (a name or ID). Access keys keep working, and new
-sessions can still be created. Gateways may accept revoked credentials for another minute.`,
+sessions can still be created.`,
 		Args: cli.Exactly(1, "missing argument: account name or ID"), Example: "  ostraka admin account end-sessions research --role backup",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			q.Account = args[0]
