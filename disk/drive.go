@@ -489,7 +489,7 @@ func (d *Drive) makeDirs() error {
 		if err := cmp.Or(d.checkMounted(metaDir), d.checkMounted(shardsDir)); err != nil {
 			return err
 		}
-		d.warnIfAccessible(meta, shards)
+		d.restrictDirs(meta, shards)
 		// If an earlier sync has failed, the identity that was just read may exist only in the cache.
 		// The same applies to a shard directory that was created again.
 		if err := cmp.Or(vfsx.SyncDir(d.fs, d.path), vfsx.SyncDir(d.fs, shards)); err != nil {
@@ -522,12 +522,19 @@ func (d *Drive) testWrite() error {
 	return cmp.Or(err, d.fs.Remove(name))
 }
 
-// warnIfAccessible logs a warning for each directory that other local users can access, for example
-// after a copy that did not preserve modes. A user who can read the database obtains the root
-// secret key and can impersonate any node of the cluster.
-func (d *Drive) warnIfAccessible(dirs ...string) {
+// restrictDirs makes the drive's directories private again, for example after a copy that did not
+// preserve modes. A user who can read the database obtains the root secret key and can impersonate
+// any node of the cluster. It only logs a warning if a directory is not the server's own, or if just its
+// group has access, which an operator grants deliberately, such as for a backup job.
+func (d *Drive) restrictDirs(dirs ...string) {
 	for _, dir := range dirs {
-		if fi, err := d.fs.Stat(dir); err == nil && fi.Mode().Perm()&^privateDir != 0 {
+		fi, err := d.fs.Stat(dir)
+		switch {
+		case err != nil || fi.Mode().Perm()&^privateDir == 0:
+		case fi.Mode().Perm()&0o007 != 0 && vfsx.RestrictOwnDir(dir, fi):
+			d.log.Warn("removed the access of other users to a directory of this drive; rotate the keys if another user could have read them",
+				"directory", dir, "previous_mode", fmt.Sprintf("%#o", fi.Mode().Perm()))
+		default:
 			d.log.Warn("other users on this machine can read this drive's object data or metadata, including the cluster's secrets; "+
 				"run chmod 700 on the directory (or restrict its ACL or mount options), and rotate the keys if another user could have read them",
 				"directory", dir, "mode", fmt.Sprintf("%#o", fi.Mode().Perm()))

@@ -78,7 +78,16 @@ func TestStartupWarnsOfExposedSecretsAndExpiry(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.start()
-	m.says("other users on this machine can read")
+	m.says("removed the access of other users")
+	for name, want := range map[string]os.FileMode{".": 0o755, "meta": 0o700, "shards": 0o700} {
+		info, err := os.Stat(filepath.Join(m.dirs[0], name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := info.Mode().Perm(); got != want {
+			t.Errorf("after the start, %s has the mode %#o, want %#o", name, got, want)
+		}
+	}
 }
 
 // An operator address or a token hides metrics and readiness details from clients that can reach

@@ -2,6 +2,7 @@ package vfsx
 
 import (
 	"crypto/rand"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -16,6 +17,35 @@ func MakePrivate(path, text string) error {
 		return err
 	}
 	return SyncParent(path)
+}
+
+// RestrictOwnDir removes the access of the group and other users to the directory that info describes,
+// and reports whether it has succeeded. It changes no symbolic link's target, no mount point, and no
+// directory of another user, because an operator has set those up.
+func RestrictOwnDir(path string, info fs.FileInfo) bool {
+	if _, isOnDisk := InodeOf(info); !isOnDisk {
+		return false
+	}
+	own, err := os.Lstat(path)
+	if err != nil || !own.IsDir() || isMountPoint(path, own) {
+		return false
+	}
+	if uid, _, ok := OwnerOf(path); !ok || uid != os.Geteuid() || os.Chmod(path, own.Mode()&^0o077) != nil {
+		return false
+	}
+	after, err := os.Stat(path) // Some file systems ignore chmod.
+	return err == nil && !IsExposed(after)
+}
+
+// isMountPoint reports whether a directory is a mount point, or if that cannot be determined.
+func isMountPoint(path string, info fs.FileInfo) bool {
+	parent, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return true
+	}
+	inner, _ := InodeOf(info)
+	outer, _ := InodeOf(parent)
+	return inner.Dev != outer.Dev || isMountRoot(path)
 }
 
 // CannotRestrict reports whether a probe file shows that the file system cannot make a file in dir
