@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ostraka/ostraka/admin"
+	"github.com/ostraka/ostraka/engine/machine"
 	"github.com/ostraka/ostraka/engine/ops"
 	"github.com/ostraka/ostraka/engine/peer"
 	"github.com/ostraka/ostraka/engine/resources"
@@ -30,7 +31,7 @@ type selfCheck struct {
 	healer admin.Healer // covers the whole cluster
 	memory int64        // of the machine or control group at startup, when the limits are derived from it
 
-	unions   []doctor.Finding // as of the start
+	mounts   []doctor.Finding // about the drives' file systems, as of the start
 	started  time.Time
 	stalls   doctor.Stalls
 	badFiles atomic.Pointer[[]string] // the last result of unusableFiles
@@ -43,11 +44,15 @@ type selfCheck struct {
 // shareFindings makes the findings of all processes available to the doctor of each.
 func shareFindings(s *stack, cfg *config.Server, c *admin.Config, spares *ops.Spares) {
 	x := &selfCheck{s: s, cfg: cfg, spares: spares, healer: c.Healer, memory: resources.MachineMemory(), started: time.Now()}
-	var paths []string
+	var paths, metadataPaths []string
 	for _, d := range s.drives.Open() {
 		paths = append(paths, d.Path())
+		if path := d.MetadataPath(); path != "" {
+			metadataPaths = append(metadataPaths, path)
+		}
 	}
-	x.unions = unionFindings(paths, devices.FileSystemOf)
+	ephemeral := machine.DescribeEphemeral(slices.Concat(paths, metadataPaths))
+	x.mounts = slices.Concat(unionFindings(paths, devices.FileSystemOf), doctor.Warn(doctor.DriveEphemeral, ephemeral...))
 
 	s.background(x.watch)
 	if s.directory != nil {
@@ -74,7 +79,7 @@ func (x *selfCheck) report() doctor.Report {
 		doctor.Warn(doctor.DrainedDriveHasSecrets, s.drained.Problems()...),
 		doctor.Warn(doctor.SparePending, x.spares.Warnings()...),
 		doctor.Warn(doctor.MaintenanceWindowShort, s.engine.Healer.WindowWarnings()...))
-	r.Findings = slices.Concat(r.Findings, x.unions, passwordFindings(x.cfg, s.keys.Root.Current()))
+	r.Findings = slices.Concat(r.Findings, x.mounts, passwordFindings(x.cfg, s.keys.Root.Current()))
 	r.Findings = append(r.Findings, x.lostWrites()...)
 	r.Findings = append(r.Findings, x.deletedBuckets()...)
 	r.Findings = append(r.Findings, conflictFindings(s.control.State(), s.control.Conflict())...)

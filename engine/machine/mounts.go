@@ -164,6 +164,24 @@ func WarnOfAnonymousVolumes(cfg *config.Server, log *slog.Logger) {
 	}
 }
 
+// DescribeEphemeral describes the paths whose data would not outlast the server's container. A
+// container's layer counts only if the server is its main command, as in checkContainerStorage.
+func DescribeEphemeral(paths []string) []string {
+	return describeEphemeral(readMounts(), paths, inContainerLayer)
+}
+
+func describeEphemeral(list []mount, paths []string, inLayer func([]string) ([]string, bool)) (details []string) {
+	if within, contained := inLayer(paths); contained {
+		for _, path := range within {
+			details = append(details, path+" is in the container's own layer")
+		}
+	}
+	for _, path := range onAnonymousVolumes(list, paths) {
+		details = append(details, path+" is on an anonymous volume")
+	}
+	return details
+}
+
 func onAnonymousVolumes(list []mount, paths []string) (within []string) {
 	for _, path := range paths {
 		abs, _ := filepath.Abs(path) // It fails only without a working directory.

@@ -82,6 +82,19 @@ func TestContainerEntrypointIsDetected(t *testing.T) {
 	}
 }
 
+func TestEphemeralPathsAreDescribed(t *testing.T) {
+	list := []mount{{point: "/", root: "/"}, {point: "/data", root: "/" + strings.Repeat("0f", 32) + "/_data"}, {point: "/mnt", root: "/srv"}}
+	for contained, want := range map[bool]string{
+		true:  "/export is in the container's own layer; /data/d1 is on an anonymous volume",
+		false: "/data/d1 is on an anonymous volume",
+	} {
+		inLayer := func([]string) ([]string, bool) { return []string{"/export"}, contained }
+		if got := strings.Join(describeEphemeral(list, []string{"/data/d1", "/mnt/d2", "/export"}, inLayer), "; "); got != want {
+			t.Errorf("as the main command %t: got %q, want %q", contained, got, want)
+		}
+	}
+}
+
 func TestAnonymousVolumesAreRecognized(t *testing.T) {
 	id := strings.Repeat("0123456789abcdef", 4)
 	for root, want := range map[string]bool{

@@ -123,6 +123,7 @@ func Codes() []string {
 		DrainedDriveHasSecrets,
 		PasswordWellKnown,
 		DriveOnUnion,
+		DriveEphemeral,
 		CrashLoop,
 		AlertsFailing,
 		HeartbeatFailing,

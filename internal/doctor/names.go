@@ -136,6 +136,7 @@ var topics = map[string]string{
 	BackupFailing:          "the failure of automatic backups",
 	PasswordWellKnown:      "the use of a well-known root password",
 	DriveOnUnion:           "the use of a union file system",
+	DriveEphemeral:         "the lack of a lasting volume",
 	CrashLoop:              "the series of crashes",
 	WarningRepeats:         "the series of warnings in the log",
 	Repairing:              "the failure of requests during repairs",

@@ -24,6 +24,7 @@ const (
 	DrainedDriveHasSecrets = "DRAINED_DRIVE_HAS_SECRETS"
 	PasswordWellKnown      = "PASSWORD_WELL_KNOWN"
 	DriveOnUnion           = "DRIVE_ON_UNION_FS"
+	DriveEphemeral         = "DRIVE_EPHEMERAL"
 )
 
 // warningKind is the fixed part of a finding whose details come from another package.
@@ -72,6 +73,8 @@ var warningKinds = []warningKind{
 		manual(Review, "Set another root password, and restart the server. For a test, you can listen on 127.0.0.1 instead.")},
 	{DriveOnUnion, "A drive is on a union file system, whose mover can replace its files.",
 		manual(Review, "Stop the server, gather the drive's directory on one disk, and use its path on that disk, such as /mnt/disk1/ostraka.")},
+	{DriveEphemeral, "A drive has no lasting volume, so removing its container can lose the data.",
+		manual(Review, "Move the data to a named volume or a directory of the host. Do not remove the container before that, or stop one that has --rm.")},
 }
 
 // WarningCodes returns the codes that Warn accepts.
