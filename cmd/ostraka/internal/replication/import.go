@@ -187,10 +187,14 @@ func checkImport(ctx context.Context, p cli.Process, e *cli.Endpoint, q *adminap
 		}
 	}
 	printBreakage(out, checked...)
+	fmt.Fprintln(out, annotationsNote)
 	fmt.Fprintf(out, "dry run: %s in %s; %s; nothing was changed\n",
 		total, english.Plural(len(first.Buckets), "bucket", ""), english.Plural(int(total.problems), "problem", ""))
 	return refusal
 }
+
+// annotationsNote applies to every import, because finding annotations would take a request per object.
+const annotationsNote = "note: an import omits the annotations of objects; if the source has any, keep it until you have transferred them"
 
 func printNotes(w io.Writer, prefix string, notes []string) {
 	for _, note := range notes {
@@ -583,6 +587,7 @@ func printImport(w io.Writer, x *adminapi.Import) error {
 	}
 	printIdentityChanges(w, "changed by finish", x.IdentityChanges)
 	printNotes(w, "", x.Notes)
+	fmt.Fprintln(w, annotationsNote)
 	for _, b := range x.Buckets {
 		printNotes(w, b.Name+": ", minorNotes(&b))
 		printKeyProblems(w, b.Name, b.Problems)

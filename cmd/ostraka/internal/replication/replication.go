@@ -405,6 +405,9 @@ func printReplication(w io.Writer, l *adminapi.ReplicationList) error {
 	for i := range l.Buckets {
 		printExclusions(w, &l.Buckets[i])
 	}
+	if slices.ContainsFunc(l.Buckets, func(b adminapi.BucketReplication) bool { return len(b.Rules) > 0 }) {
+		fmt.Fprintln(w, "\nnote: replicas do not get the annotations or ACLs of objects")
+	}
 	return err
 }
 

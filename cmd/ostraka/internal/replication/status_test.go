@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"errors"
 	"regexp"
 	"strings"
 	"testing"
@@ -40,6 +41,23 @@ func TestReplicationOutputQualifiesTheWatermark(t *testing.T) {
 	}
 	if got := describeCompletion(&adminapi.BucketReplication{Bucket: "photos"}); got != "photos: all earlier changes are replicated" {
 		t.Errorf("without lost versions, wait prints %q", got)
+	}
+}
+
+func TestStatusNotesThatAnnotationsAreOmitted(t *testing.T) {
+	var withRule, withoutRule, imported strings.Builder
+	rules := []adminapi.ReplicationRule{{Existing: true}}
+	err := errors.Join(
+		printReplication(&withRule, &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{{Rules: rules}}}),
+		printReplication(&withoutRule, &adminapi.ReplicationList{Buckets: []adminapi.BucketReplication{{}}}),
+		printImport(&imported, &adminapi.Import{}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for out, want := range map[*strings.Builder]bool{&withRule: true, &withoutRule: false, &imported: true} {
+		if strings.Contains(out.String(), "annotations") != want {
+			t.Errorf("got %q, want a note about annotations: %t", out, want)
+		}
 	}
 }
 
