@@ -40,6 +40,7 @@ func Module(env feature.Env, targets *Targets) feature.Module {
 		// Lists the notification targets.
 		admin.Get("notify/targets", "admin:ListNotificationTargets", s.list).If(onNode),
 		// Creates or replaces a target. Omitted fields other than `format` lose their values.
+		// Accepts a [condition](#conditions).
 		admin.Post("notify/put", "admin:PutNotificationTarget", s.withTarget(s.put)).WithSecrets().If(onNode),
 		// Deletes a target.
 		admin.Post("notify/remove", "admin:RemoveNotificationTarget", s.withTarget(s.remove)).If(onNode),
@@ -107,7 +108,7 @@ type request = adminapi.NotifyTargetRequest
 // withTarget returns a handler that resolves the account in the request to an account ID, calls do,
 // and responds with the list of targets. If the request names no account, the operator's account is
 // used.
-func (s service) withTarget(do func(context.Context, *request) error) func(*http.Request, *request) (*adminapi.NotifyTargets, error) {
+func (s service) withTarget(do func(*http.Request, *request) error) func(*http.Request, *request) (*adminapi.NotifyTargets, error) {
 	return func(r *http.Request, q *request) (_ *adminapi.NotifyTargets, err error) {
 		if q.Name == "" {
 			return nil, errs.E("notify", errs.Invalid, "the name of the notification target is required")
@@ -115,34 +116,38 @@ func (s service) withTarget(do func(context.Context, *request) error) func(*http
 		if q.Account, err = s.ResolveAccount(cmp.Or(q.Account, s.Operator.ID)); err != nil {
 			return nil, err
 		}
-		if err := do(r.Context(), q); err != nil {
+		if err := do(r, q); err != nil {
 			return nil, err
 		}
 		return s.list(r)
 	}
 }
 
-func (s service) put(ctx context.Context, q *request) error {
-	err := s.targets.Put(ctx, q.Account, q.Name, Settings{
+func (s service) put(r *http.Request, q *request) error {
+	condition, err := feature.ConditionOf(r)
+	if err != nil {
+		return err
+	}
+	err = s.targets.putIf(r.Context(), q.Account, q.Name, Settings{
 		URL: q.URL, Format: q.Format, Token: config.Secret(q.Token),
 		CA: q.TLSCA, Cert: q.TLSCert, Key: config.Secret(q.TLSKey), SkipVerify: q.TLSSkipVerify,
-	})
+	}, condition)
 	if err == nil {
 		s.Logger.Info("an operator created or updated a notification target", "account", q.Account, "name", q.Name)
 	}
 	return err
 }
 
-func (s service) remove(ctx context.Context, q *request) error {
-	err := s.targets.Remove(ctx, q.Account, q.Name)
+func (s service) remove(r *http.Request, q *request) error {
+	err := s.targets.Remove(r.Context(), q.Account, q.Name)
 	if err == nil {
 		s.Logger.Info("an operator removed a notification target", "account", q.Account, "name", q.Name)
 	}
 	return err
 }
 
-func (s service) sendTestEvent(ctx context.Context, q *request) error {
-	return s.targets.Try(ctx, q.Account, q.Name)
+func (s service) sendTestEvent(r *http.Request, q *request) error {
+	return s.targets.Try(r.Context(), q.Account, q.Name)
 }
 
 // metrics returns this process's delivery statistics, summed over all targets.

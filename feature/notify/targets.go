@@ -21,6 +21,7 @@ import (
 	"github.com/ostraka/ostraka/cluster"
 	"github.com/ostraka/ostraka/cluster/docstore"
 	"github.com/ostraka/ostraka/crypt"
+	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/config"
 	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/retry"
@@ -337,6 +338,11 @@ func (t *Targets) Apply(ctx context.Context, account, name string, s Settings) (
 
 // Put creates a target, or replaces its settings.
 func (t *Targets) Put(ctx context.Context, account, name string, s Settings) error {
+	return t.putIf(ctx, account, name, s, feature.Condition{})
+}
+
+// putIf is like Put, but stores the target only if the current one meets the condition.
+func (t *Targets) putIf(ctx context.Context, account, name string, s Settings, condition feature.Condition) error {
 	const op = "targets.Put"
 	if !validAccount.MatchString(account) {
 		return errs.E(op, errs.Invalid, "an account ID must have 12 digits")
@@ -368,7 +374,7 @@ func (t *Targets) Put(ctx context.Context, account, name string, s Settings) err
 			next.URLSet = current.URLSet
 		}
 	}
-	return Collection.Set(ctx, t.store(), key, next)
+	return feature.SetIf(ctx, Collection, t.store(), key, next, condition)
 }
 
 // URLSetAt returns when a target got its URL, or the zero time if that is unknown.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
+	"github.com/ostraka/ostraka/feature"
 	"github.com/ostraka/ostraka/internal/errs"
 )
 
@@ -25,7 +26,7 @@ func (r *Remotes) Adopt(ctx context.Context, q *adminapi.RemoteRequest) error {
 		}
 		next.Created = current.Created
 	}
-	return r.store(ctx, q.Name, next, plain)
+	return r.store(ctx, q.Name, next, plain, feature.Condition{})
 }
 
 // CheckAdoption returns an error if the settings in q are invalid. It does not contact the remote.

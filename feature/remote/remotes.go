@@ -81,13 +81,21 @@ type grantRoute = func(*http.Request, *adminapi.RemoteGrantRequest) (*adminapi.R
 // Module returns the feature that manages remotes.
 func (r *Remotes) Module(guard Guard) feature.Module {
 	set := func(req *http.Request, q *adminapi.RemoteRequest) (*adminapi.RemoteList, error) {
-		if err := r.Set(req.Context(), q, guard); err != nil {
+		condition, err := feature.ConditionOf(req)
+		if err != nil {
+			return nil, err
+		}
+		if err := r.setIf(req.Context(), q, guard, condition); err != nil {
 			return nil, err
 		}
 		return r.list(req)
 	}
 	setKeys := func(req *http.Request, q *adminapi.RemoteKeysRequest) (*adminapi.RemoteList, error) {
-		if err := r.setKeys(req.Context(), q, guard); err != nil {
+		condition, err := feature.ConditionOf(req)
+		if err != nil {
+			return nil, err
+		}
+		if err := r.setKeys(req.Context(), q, guard, condition); err != nil {
 			return nil, err
 		}
 		return r.list(req)
@@ -119,10 +127,10 @@ func (r *Remotes) Module(guard Guard) feature.Module {
 			// Lists the registered S3 stores and their grants.
 			admin.Get("remotes", "admin:ListRemotes", r.list),
 			// Creates or replaces a remote. Fails with 412 if it is unreachable or rejects the credentials,
-			// or if its URL changes while an import or a replication rule uses it.
+			// or if its URL changes while an import or a replication rule uses it. Accepts a [condition](#conditions).
 			admin.Post("remotes/set", "admin:SetRemote", set).WithSecrets(),
 			// Replaces the credentials of a remote, and keeps its other settings. Fails with 412 if the
-			// remote is unreachable or rejects the new credentials.
+			// remote is unreachable or rejects the new credentials. Accepts a [condition](#conditions).
 			admin.Post("remotes/set-keys", "admin:SetRemote", setKeys).WithSecrets(),
 			// Connects to a remote with its stored settings, and changes nothing. Fails with 412 if the
 			// remote is unreachable or rejects the credentials.
@@ -194,6 +202,11 @@ func parseRequest(q *adminapi.RemoteRequest) (next *storedRemote, plain secrets,
 
 // Set creates or replaces a remote, after checking that the remote accepts the credentials.
 func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guard) error {
+	return r.setIf(ctx, q, guard, feature.Condition{})
+}
+
+// setIf is like Set, but stores the remote only if the current one meets the condition.
+func (r *Remotes) setIf(ctx context.Context, q *adminapi.RemoteRequest, guard Guard, condition feature.Condition) error {
 	next, plain, err := parseRequest(q)
 	if err != nil {
 		return err
@@ -204,7 +217,10 @@ func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guar
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return err
 	}
-	current, _, _ := collection.Get(r.env.Control.State(), q.Name)
+	current, revision, _ := collection.Get(r.env.Control.State(), q.Name)
+	if err := condition.Check("remote "+q.Name, revision); err != nil {
+		return err
+	}
 	if current != nil { // A damaged document is replaced.
 		if next.Created = current.Created; current.URL != next.URL {
 			if err := guard(q.Name, false); err != nil {
@@ -220,14 +236,14 @@ func (r *Remotes) Set(ctx context.Context, q *adminapi.RemoteRequest, guard Guar
 	if err := client.checkCredentials(ctx); err != nil {
 		return err
 	}
-	if err := r.store(ctx, q.Name, next, plain); err != nil || current == nil {
+	if err := r.store(ctx, q.Name, next, plain, condition); err != nil || current == nil {
 		return err
 	}
 	return Grants{Env: r.env}.move(ctx, q.Name, current.URL, next.URL)
 }
 
 // store encrypts the secrets of a remote, and stores it.
-func (r *Remotes) store(ctx context.Context, name string, next *storedRemote, plain secrets) error {
+func (r *Remotes) store(ctx context.Context, name string, next *storedRemote, plain secrets, condition feature.Condition) error {
 	master, err := r.master()
 	if err != nil {
 		return err
@@ -237,21 +253,26 @@ func (r *Remotes) store(ctx context.Context, name string, next *storedRemote, pl
 		return errs.As(op, errs.Internal, err)
 	}
 	collection.Secret.Seal(master, name, next, raw)
-	return collection.Set(ctx, docstore.On(r.env.Control), name, next)
+	return feature.SetIf(ctx, collection, docstore.On(r.env.Control), name, next, condition)
 }
 
 // setKeys replaces only the credentials of a remote. A client cannot do that with Set, because it
 // cannot read the remote's CA certificates and proxy password.
-func (r *Remotes) setKeys(ctx context.Context, q *adminapi.RemoteKeysRequest, guard Guard) error {
+func (r *Remotes) setKeys(ctx context.Context, q *adminapi.RemoteKeysRequest, guard Guard, condition feature.Condition) error {
 	if err := r.env.Control.Refresh(ctx); err != nil {
 		return err
 	}
+	revision := r.Revision(q.Name) // It is read first, so that it is not newer than the settings.
 	current, err := r.config(q.Name)
 	if err != nil {
 		return err
 	}
+	if err := condition.Check("remote "+q.Name, revision); err != nil {
+		return err
+	}
 
-	return r.Set(ctx, &adminapi.RemoteRequest{
+	// The check of the keys can take long, and the write must not undo a change or removal during it.
+	return r.setIf(ctx, &adminapi.RemoteRequest{
 		Name:         q.Name,
 		URL:          current.URL,
 		Region:       current.Region,
@@ -261,7 +282,7 @@ func (r *Remotes) setKeys(ctx context.Context, q *adminapi.RemoteKeysRequest, gu
 		CA:           current.CA,
 		Proxy:        current.Proxy,
 		Addressing:   current.Addressing,
-	}, guard)
+	}, guard, feature.AtRevision(revision))
 }
 
 // test repeats the check of Set for a stored remote.
