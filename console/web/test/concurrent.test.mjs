@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import * as IAM from '@aws-sdk/client-iam'
 import * as S3 from '@aws-sdk/client-s3'
+import { GetCallerIdentityCommand, STSClient } from '@aws-sdk/client-sts'
 import { openConsole } from './harness.mjs'
 import { afar, keys, signIn, startStore } from './store.mjs'
 
@@ -147,6 +148,26 @@ async function forward(route) {
   const { host, pathname, search } = new URL(route.request().url())
   const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...route.request().headers(), host } })
   assert.ok(response.ok(), await response.text())
+}
+
+/** Lets the server process the first matching request, but responds with SlowDown. `handleLater` responds to the later ones. */
+function failAfterEffect(matches, handleLater = (route) => respond(route, 503, errorXML('SlowDown'))) {
+  let attempts = 0
+  return intercept(matches, async (route) => {
+    if (++attempts > 1) return handleLater(route)
+    await forward(route)
+    await respond(route, 503, errorXML('SlowDown'))
+  })
+}
+
+/** Returns the key in the dialog for a new access key, and checks that the server accepts it. */
+async function readNewKey() {
+  const secrets = page.locator('.o-secret code')
+  await secrets.nth(1).waitFor()
+  const [accessKeyId, secretAccessKey] = await secrets.allInnerTexts()
+  const credentials = { accessKeyId, secretAccessKey }
+  await new STSClient({ endpoint: store.s3, region: 'us-east-1', credentials }).send(new GetCallerIdentityCommand({}))
+  return credentials
 }
 
 /** Signs in as a new user who may perform only the given actions. */
@@ -1198,6 +1219,11 @@ await run({
 
     await visit('/imports')
     await openDialog(confirm)
+    const olderNode = JSON.stringify({ error: { kind: 'invalid', message: 'invalid request body: unknown field "hold_id"' } })
+    await intercept(isRequest('POST', 'confirm-deletions'), (route) => respond(route, 400, olderNode))
+    await press('Delete the copies')
+    await shows('Try again when all nodes are upgraded')
+    await page.unrouteAll({ behavior: 'wait' })
     await press('Delete the copies')
     await dialog.waitFor({ state: 'detached' })
     await admin('import', 'start', 'lossy', Bucket, '--wait')
@@ -1211,6 +1237,133 @@ await run({
     await press('Resume import')
     await shows('replaced or removed the remote')
     assert.equal((await current()).state, 'canceled')
+  },
+
+  async 'a remote or a target that another client writes after the check is not replaced'() {
+    const writeFirst = (path, write) => intercept(isRequest('POST', path), (route) => write().then(() => route.fallback()))
+    const remote = async () => (await adminGet('remotes')).remotes.find((r) => r.name === 'raced')
+    const target = async () => (await adminGet('notify/targets')).targets.find((x) => x.name === 'raced')
+    const putTarget = (path) => adminSecret('notify/put', { name: 'raced', url: other.s3 + path })
+
+    await visit('/remotes')
+    await writeFirst('remotes/set', () => addRemote('raced'))
+    await openDialog(button('Add remote'))
+    await dialog.getByLabel('Name', { exact: true }).fill('raced')
+    await dialog.locator('input[inputmode=url]').first().fill(other.s3)
+    await dialog.getByLabel('Access key').fill(keys.accessKeyId)
+    await dialog.getByLabel('Secret key').fill(keys.secretAccessKey)
+    await dialog.locator('button[type=submit]').click()
+    await shows('already exists')
+    assert.equal((await remote()).addressing, 'path')
+
+    let theirs
+    await visit('/remotes')
+    await writeFirst('remotes/set-keys', async () => (theirs = await addRemote('raced').then(remote)))
+    await openDialog(button('Change keys').and(page.getByRole('region', { name: /raced/ }).getByRole('button')))
+    await dialog.getByLabel('Secret key').fill(keys.secretAccessKey)
+    await dialog.locator('button[type=submit]').click()
+    await shows('has changed or removed the remote')
+    assert.deepEqual(await remote(), theirs)
+
+    await callS3('CreateBucket', { Bucket: 'raced' })
+    await visit('/settings/raced')
+    await writeFirst('notify/put', () => putTarget('/first'))
+    await openDialog(button('Create target'))
+    await dialog.getByLabel('Name').fill('raced')
+    await dialog.getByLabel('Webhook URL').fill(`${other.s3}/mine`)
+    await press('Create target')
+    await shows('already exists: choose another name')
+    assert.equal((await target()).url, `${other.s3}/first`)
+
+    await visit('/settings/raced')
+    await writeFirst('notify/put', () => putTarget('/second'))
+    await openDialog(page.getByRole('region', { name: 'Target raced' }).getByRole('button', { name: 'Edit target' }))
+    await press('Update target')
+    await shows('has changed or removed the notification target')
+    assert.equal((await target()).url, `${other.s3}/second`)
+  },
+
+  async 'a copy, a move or a restore with an unknown outcome is not reported as rejected'() {
+    const Bucket = 'unknown-copies'
+    const start = async (key, verb, path) => {
+      await chooseFor(key, verb)
+      await dialog.getByLabel(verb === 'Copy' ? 'Destination path' : 'New path').fill(path)
+      await press(verb)
+    }
+    await createVersionedBucket(Bucket)
+    await put(Bucket, 'original', 'data')
+
+    // The copy itself can fill the quota for its repetition.
+    await visit(`/objects/${Bucket}`)
+    await failAfterEffect(isCopy, (route) => respond(route, 403, errorXML('QuotaExceeded')))
+    await start('original', 'Copy', 'copy')
+    await shows('may have taken effect')
+    assert.equal(await read(Bucket, 'copy'), 'data')
+
+    await visit(`/objects/${Bucket}`)
+    await failAfterEffect(isCopy)
+    await start('copy', 'Rename', 'moved')
+    await shows('may have taken effect')
+    assert.deepEqual(await listKeys(Bucket), ['copy', 'moved', 'original'])
+
+    // The repetition finds the copy. It then loses the connection after the server has deleted the source.
+    await page.unrouteAll({ behavior: 'wait' })
+    await loseResponse(isRequest('DELETE', '/copy'), () => intercept(() => true, (route) => route.abort()))
+    await press('Rename')
+    await shows('The object was copied, and the original may have been deleted')
+    await page.unrouteAll({ behavior: 'wait' })
+    await press('Rename')
+    await shows('The interrupted attempt may have taken effect')
+    assert.deepEqual(await listKeys(Bucket), ['moved', 'original'])
+
+    await callS3('DeleteObject', { Bucket, Key: 'moved' })
+    await visit(`/objects/${Bucket}?deleted=1`)
+    await failAfterEffect((request) => isCopy(request) && request.url().includes('/moved'))
+    await openDialog(button('Restore deleted objects'))
+    await press('Restore')
+    await shows('may have taken effect')
+    assert.deepEqual(await listKeys(Bucket), ['copy', 'moved', 'original'])
+  },
+
+  async 'an abort or a completion with an unknown outcome is not reported as rejected'() {
+    const Bucket = 'unknown-parts'
+    const listUploads = async () => (await callS3('ListMultipartUploads', { Bucket })).Uploads ?? []
+    await callS3('CreateBucket', { Bucket })
+    await callS3('CreateMultipartUpload', { Bucket, Key: 'key' })
+    await visit(`/uploads/${Bucket}`)
+    await failAfterEffect(isRequest('DELETE', 'uploadId='))
+    await openDialog(button('Abort the upload of key'))
+    await press('Abort')
+    await shows('may have taken effect')
+    assert.deepEqual(await listUploads(), [])
+
+    const buffer = Buffer.alloc(16 * 2 ** 20 + 1)
+    await visit(`/objects/${Bucket}`)
+    await button('Upload').waitFor()
+    await failAfterEffect(isRequest('POST', 'uploadId='), (route) => respond(route, 403, errorXML('QuotaExceeded')))
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'large', mimeType: 'application/octet-stream', buffer })
+    await shows('may have stored the file', uploadList)
+    await press('Cancel uploading large', uploadList)
+    await announcedPart('The object may have been stored')
+    assert.equal((await callS3('HeadObject', { Bucket, Key: 'large' })).ContentLength, buffer.length)
+    assert.deepEqual(await listUploads(), [])
+  },
+
+  async 'the secret of a rotated key is shown even if the user goes back during the request'() {
+    const UserName = 'rotated'
+    await callIAM('CreateUser', { UserName })
+    const { AccessKey } = await callIAM('CreateAccessKey', { UserName })
+    await visit('/people')
+    await page.getByRole('link', { name: UserName, exact: true }).click()
+    await intercept(isAction('RotateAccessKey'), async (route) => {
+      await page.goBack()
+      await dialog.waitFor({ state: 'detached' })
+      await route.fallback()
+    })
+    await chooseFor(`access key ${AccessKey.AccessKeyId}`, 'Rotate access key')
+    await press('Rotate access key')
+    assert.notEqual((await readNewKey()).accessKeyId, AccessKey.AccessKeyId)
+    await press('Done')
   },
 
   async 'a user who may not list versions is asked before a previous version may be destroyed'() {
@@ -1252,5 +1405,19 @@ await run({
     await visit(`/objects/${at.Bucket}?key=${at.Key}`)
     await shows('you need the permission s3:GetObjectRetention')
     await shows('A hold may be in effect')
+  },
+
+  async 'the secret of a key that replaces the signed-in one outlasts the session'() {
+    const UserName = 'self'
+    await signInAs(UserName, ['iam:GetUser', 'iam:*AccessKey*'])
+    const [{ AccessKeyId }] = (await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata
+    await page.getByRole('link', { name: UserName }).click()
+    await chooseFor(`access key ${AccessKeyId}`, 'Rotate access key')
+    await press('Rotate access key')
+    await button('Sign in').waitFor()
+    const credentials = await readNewKey()
+    await press('Done')
+    await signIn(page, credentials)
+    await button('Sign out').waitFor()
   },
 }, () => other.stop())

@@ -642,7 +642,7 @@ await run({
         await upload('large', part + 1)
         await held.reached
         await button('Cancel uploading large').click()
-        await page.getByText('The upload of large has stopped, but its parts remain').waitFor()
+        await page.getByText('The upload of large has stopped, but its parts may remain').waitFor()
         await closed()
         await unroute()
         await visit(`/uploads/${Bucket}`)

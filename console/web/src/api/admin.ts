@@ -1,6 +1,7 @@
 import { Sha256 } from '@aws-crypto/sha256-js'
 import { HttpRequest } from '@smithy/protocol-http'
 import { SignatureV4 } from '@smithy/signature-v4'
+import common from '#text/common'
 import t from '#text/objects'
 import { endpoint, start } from '../start'
 import type { GetResponses, PostRequests, PostResponses, TraceLine } from './schema'
@@ -10,6 +11,14 @@ import { changeFailure } from './unconfirmed'
 import { withoutControls } from './xml'
 
 type Query = Record<string, string | string[]>
+type HeaderValues = Record<string, string>
+type Options = { region?: string; signal?: AbortSignal; headers?: HeaderValues }
+
+/** The condition that a request creates an item, and replaces none. */
+export const ifNew: HeaderValues = { 'if-none-match': '*' }
+
+/** Returns the condition that an item still has a revision. A node of release 0.8.0 lists no revisions. */
+export const ifRevision = (revision?: number): HeaderValues => (revision ? { 'if-match': `"${revision}"` } : {})
 
 export const signer = (service: string, credentials: Keys | (() => Promise<Keys>), region = start.region) =>
   new SignatureV4({ service, region, credentials, sha256: Sha256, uriEscapePath: false })
@@ -31,6 +40,9 @@ const checkRoute = /\/(preview|plan|try|check|test)$/
 /** The codes of the errors that leave the outcome of a change open. The code is empty if the server has not responded. */
 const indefiniteCodes = ['', 'outcome unknown', 'timeout', 'canceled', 'internal', 'SlowDown']
 
+/** Matches the error of a node that does not support a field of a request, as during a rolling upgrade. */
+const unknownField = /invalid request body: unknown field "(\w+)"/
+
 const maxSelection = 48 << 10 // bytes of encoded names in a ZIP download's URL; the server accepts 64 KiB of headers
 
 /** Calls the admin API. The path selects the request and response types, which are generated from admin/openapi.json. */
@@ -50,10 +62,10 @@ export class AdminClient {
 
   /**
    * Sends a request that involves a secret. It is signed for a separate region, which gateways
-   * cannot sign for.
+   * cannot sign for. A node of release 0.8.0 ignores `headers` with a condition, so the caller must also check it first.
    */
-  secret<P extends keyof PostRequests>(path: P, body: PostRequests[P]): Promise<PostResponses[P]> {
-    return this.send('POST', path, {}, body, 'ostraka-secrets')
+  secret<P extends keyof PostRequests>(path: P, body: PostRequests[P], headers?: HeaderValues): Promise<PostResponses[P]> {
+    return this.send('POST', path, {}, body, { region: 'ostraka-secrets', headers })
   }
 
   /**
@@ -73,7 +85,7 @@ export class AdminClient {
 
   /** Calls onLine for each line of a request trace, until the server ends it or the signal aborts it. */
   async trace(filter: Record<string, string>, signal: AbortSignal, onLine: (line: TraceLine) => void): Promise<void> {
-    const response = await signedFetch(this.keys, 'GET', base + 'trace', filter, undefined, start.region, signal)
+    const response = await signedFetch(this.keys, 'GET', base + 'trace', filter, undefined, { signal })
     const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader()
     for (let partial = ''; reader; ) {
       const chunk = await reader.read().catch((e: Error) => {
@@ -86,14 +98,18 @@ export class AdminClient {
     }
   }
 
-  private async send<T>(method: string, path: string, query: Query, body?: unknown, region = start.region): Promise<T> {
+  private async send<T>(method: string, path: string, query: Query, body?: unknown, options?: Options): Promise<T> {
     try {
-      const response = await signedFetch(this.keys, method, base + path, query, JSON.stringify(body), region)
+      const response = await signedFetch(this.keys, method, base + path, query, JSON.stringify(body), options)
       const result = JSON.parse(await response.text()) as T
       this.hasResponded = true
       return result
     } catch (e) {
-      const hasNoVerdict = indefiniteCodes.includes(failureOf(e).code)
+      const { code, message } = failureOf(e)
+      const newField = unknownField.exec(message)?.[1]
+      if (newField) throw new Failure('refused', common.olderNode(newField))
+
+      const hasNoVerdict = indefiniteCodes.includes(code)
       const isChange = method === 'POST' && !checkRoute.test(path) && !(body as { dry_run?: boolean }).dry_run
       throw isChange && hasNoVerdict ? changeFailure(e) : e
     }
@@ -101,8 +117,11 @@ export class AdminClient {
 }
 
 /** Sends a signed request to the S3 address, and returns the response if it is successful. */
-export async function signedFetch(keys: () => Promise<Keys>, method: string, path: string, query: Query, body?: string, region?: string, signal?: AbortSignal) {
-  const request = await signer('s3', keys, region).sign(requestTo(method, path, query, body))
+export async function signedFetch(keys: () => Promise<Keys>, method: string, path: string, query: Query, body?: string, options: Options = {}) {
+  const { region, signal } = options
+  const unsigned = requestTo(method, path, query, body)
+  Object.assign(unsigned.headers, options.headers)
+  const request = await signer('s3', keys, region).sign(unsigned)
   const headers = { ...request.headers }
   delete headers.host // The browser sets this header.
   const parameters = search(query)

@@ -97,7 +97,9 @@ export async function makeFolderPublic(session: Session, Bucket: string, prefix:
     s3.send(new PutPublicAccessBlockCommand({ Bucket, PublicAccessBlockConfiguration: next }))
   if (!blocksPolicies(block)) return void (await putPolicy())
 
-  await putBlock({ ...block, BlockPublicPolicy: false, RestrictPublicBuckets: false })
+  await putBlock({ ...block, BlockPublicPolicy: false, RestrictPublicBuckets: false }).catch((error: unknown) => {
+    throw changeFailure(error, t.mayBeUnblocked)
+  })
   try {
     await putPolicy()
   } catch (error) {

@@ -15,7 +15,7 @@ import { isCopy } from './compare'
 import { Failure, failureOf, type Kind, unlessDenied, unlessMissing } from './failure'
 import { hasDotSegment } from './objects'
 import { readTags } from './tags'
-import { unmetCondition, wasRepeated } from './unconfirmed'
+import { changeFailure, unmetCondition, wasRepeated } from './unconfirmed'
 
 // Every copy, move and restore of an object goes through copyObject, so all of them keep the same
 // attributes.
@@ -81,11 +81,11 @@ export async function copyObject(
     // If-Match fails with NoSuchKey if the destination has been deleted.
     const { code } = failureOf(e)
     const conditionFailed = code === 'PreconditionFailed' || ((IfMatch || wasRepeated(e)) && code === 'NoSuchKey')
-    if (!conditionFailed) throw e
+    if (!conditionFailed) throw changeFailure(e)
 
     // If the response to a copy is lost, the SDK repeats the request, and the copy itself fails the condition.
     if (wasRepeated(e)) {
-      if (await isCopied(s3, copy, head, stop)) return 'copied'
+      if (await isCopied(s3, copy, head, stop).catch(() => false)) return 'copied'
     } else {
       // The response does not specify whether the source or the destination has failed its condition.
       const now = await headSource(s3, copy.from)

@@ -5,7 +5,6 @@ import { Failure } from './failure'
 import { type Listed, listVersions, listVersionsOf } from './history'
 import { decodeKey, isReplaced, readVersioning, type Shown, type Versioning } from './objects'
 import type { Task } from './task'
-import { changeFailure } from './unconfirmed'
 import type { Counted, Item, Pages } from './walk'
 
 // A restore copies an old version. It removes no delete marker, so the bucket's history stays true.
@@ -72,11 +71,7 @@ export async function applyRestore(s3: S3Client, restore: Restore) {
   const recheck = async () => {
     if (await destroysUnconfirmed(s3, restore)) throw new Failure('refused', t.restore.changed)
   }
-  const copy = () =>
-    copyObject(s3, { ...restore, recheck }, head).catch((error: unknown) => {
-      throw changeFailure(error)
-    })
-  const outcome = (await destroysUnconfirmed(s3, restore)) ? 'conflict' : await copy()
+  const outcome = (await destroysUnconfirmed(s3, restore)) ? 'conflict' : await copyObject(s3, { ...restore, recheck }, head)
 
   // If the user repeats a restore that got no response, its own result fails the condition.
   if (outcome !== 'copied' && !(await isCopied(s3, restore, head))) throw new Failure('refused', t.restore.changed)

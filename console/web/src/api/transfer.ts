@@ -2,12 +2,12 @@ import { DeleteObjectCommand, type HeadObjectCommandOutput, type S3Client } from
 import t from '#text/objects'
 import { annotationsOrTagsDiffer, isCopy } from './compare'
 import { type Copy, copyObject, headSource, ifAbsent, isMissing, type Location } from './copy'
-import { Failure, failureOf } from './failure'
+import { Failure, failureOf, isTransient } from './failure'
 import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Session } from './session'
 import { wouldDestroyVersion } from './suspended'
 import type { Task } from './task'
-import { changeFailure, unmetCondition } from './unconfirmed'
+import { changeFailure, unmetCondition, wasRepeated } from './unconfirmed'
 import { objectsIn } from './walk'
 
 // Copying and moving objects and folders.
@@ -59,9 +59,7 @@ export async function transfer(session: Session, job: Transfer, task: Task) {
       const head = await headSource(s3, from)
       if (isReplaced(shown.get(key), head)) return task.skip(key, t.replacedRow)
 
-      const outcome = await copyObject(s3, copy, head, task.stop).catch((e: unknown) => {
-        throw changeFailure(e)
-      })
+      const outcome = await copyObject(s3, copy, head, task.stop)
       if (outcome === 'canceled') return
 
       if (outcome === 'conflict') {
@@ -107,6 +105,7 @@ async function deleteIfUnchanged(session: Session, { from, to }: Copy, head: Hea
 
     const f = failureOf(e)
     if (f.code === 'PreconditionFailed') throw new Failure('refused', unmetCondition(e, t.transfer.changedAfterCopy))
-    throw changeFailure(new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId))
+    if (isTransient(e) || wasRepeated(e)) throw changeFailure(e, t.transfer.deletionUnconfirmed)
+    throw new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId)
   }
 }

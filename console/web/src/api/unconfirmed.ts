@@ -8,10 +8,14 @@ import { failureOf, isTransient } from './failure'
 
 /**
  * Returns the error of a change. If the change may have taken effect, the result says so. That includes
- * SlowDown, which the server also returns if it does not know the outcome.
+ * SlowDown, which the server also returns if it does not know the outcome, and the rejection of a
+ * request that the SDK has repeated. Without `consequence`, an error keeps the one that it has.
  */
-export function changeFailure(error: unknown, consequence = t.unconfirmed): unknown {
-  return isTransient(error) ? failureOf(error).withConsequence(consequence) : error
+export function changeFailure(error: unknown, consequence?: string): unknown {
+  if (!isTransient(error) && !wasRepeated(error)) return error
+
+  const failure = failureOf(error)
+  return failure.withConsequence(consequence ?? (failure.consequence || t.unconfirmed))
 }
 
 /** Reports whether the SDK has sent a request more than once. `response` is its result or its error. */

@@ -74,7 +74,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
     const remark = wasUnconfirmed.current ? t.task.repeated : undefined
     wasUnconfirmed.current ||= isTransient(error)
     if (!open.current) reportClosed(summary(tally), tally, error)
-    else if (error && tally.done === 0) setState({ phase: 'form', error })
+    else if (error && tally.done === 0) setState({ phase: 'form', error, remark })
     else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted, remark })
     else {
       done(summary(tally), signal.aborted ? t.task.canceled : remark)
@@ -109,6 +109,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
           )}
           {phase === 'running' && tally && <TaskProgress tally={tally} total={total} />}
           {!!error && <Failed error={error} />}
+          {phase === 'form' && remark && !isTransient(error) && <Text size="sm">{t.task.earlierAttempt}</Text>}
           {phase === 'report' && tally && <Problems tally={tally} />}
           <Group justify="flex-end" gap="xs">
             <Button ref={cancelButton} variant="default" onClick={cancel}>

@@ -20,13 +20,17 @@ import { Failed, Loaded } from '../components/State'
 import { useAction } from '../components/useAction'
 import { useSession } from '../shell/session'
 import { RateLimits } from './accounts/RateLimits'
-import { NewKey } from './iam/NewKey'
+import { showNewKey } from './iam/NewKey'
 
 type Row = AccountInfo & { bytes?: number; quota?: number }
 type Dialog = { kind: 'key' | 'quota' | 'close' | 'remove'; to: Row }
 
 function throwKeyFailure(error: unknown): never {
   throw changeFailure(error, t.unconfirmedKey)
+}
+
+function showRootKey({ name, access_key, secret_key }: WithKey) {
+  showNewKey({ UserName: t.root(name), AccessKeyId: access_key, SecretAccessKey: secret_key, Status: 'Active' })
 }
 
 /** The operator's page for managing accounts. */
@@ -46,7 +50,6 @@ export default function Accounts() {
     enabled: may['admin:GetQuotas'],
   })
   const [creating, setCreating] = useState(false)
-  const [key, setKey] = useState<WithKey>()
   const [dialog, setDialog] = useState<Dialog>()
   const stop = () => setDialog(undefined)
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['accounts'] })
@@ -70,7 +73,7 @@ export default function Accounts() {
       setDialog({ kind: 'key', to: { ...of, root_keys: current } })
       throw new Failure('refused', t.keyIssued)
     }
-    setKey(await admin.secret('accounts/key', { account: of.id }).catch(throwKeyFailure))
+    showRootKey(await admin.secret('accounts/key', { account: of.id }).catch(throwKeyFailure))
     await refresh()
   }
 
@@ -162,8 +165,7 @@ export default function Accounts() {
         )}
       </Loaded>
       <RateLimits />
-      {creating && <Create close={() => setCreating(false)} onCreated={setKey} />}
-      {key && <NewKey of={{ UserName: t.root(key.name), AccessKeyId: key.access_key, SecretAccessKey: key.secret_key, Status: 'Active' }} close={() => setKey(undefined)} />}
+      {creating && <Create close={() => setCreating(false)} />}
       {dialog?.kind === 'quota' && <Quota of={dialog.to} close={stop} />}
       <ConfirmDialog
         open={dialog?.kind === 'key'}
@@ -214,14 +216,14 @@ function Size({ of }: { of: Row }) {
   )
 }
 
-function Create({ close, onCreated }: { close: () => void; onCreated: (key: WithKey) => void }) {
+function Create({ close }: { close: () => void }) {
   const { admin } = useSession()
   const queryClient = useQueryClient()
   const [name, setName] = useState('')
   const create = useAction({
     mutationFn: () => admin.secret('accounts/create', { name: name.trim() }).catch(throwKeyFailure),
     onSuccess: (account) => {
-      onCreated(account)
+      showRootKey(account)
       close()
     },
     onSettled: () => queryClient.invalidateQueries({ queryKey: ['accounts'] }),

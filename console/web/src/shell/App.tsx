@@ -6,6 +6,7 @@ import { failureOf, isTransient } from '../api/failure'
 import { Session } from '../api/session'
 import { Uploader } from '../api/upload'
 import { failedWith, Notices, warn } from '../components/notices'
+import { SecretDialogs } from '../components/secretDialogs'
 import { confirmSignOut, LeaveDialog } from '../components/unsaved'
 import { nonce } from '../start'
 import { theme } from '../theme'
@@ -74,6 +75,7 @@ export function App() {
       ) : (
         <SignIn expired={expired} onSignedIn={(session) => setSignedIn(createSessionState(session))} />
       )}
+      <SecretDialogs />
     </MantineProvider>
   )
 }

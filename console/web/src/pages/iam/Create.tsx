@@ -1,5 +1,5 @@
 import { Alert, Checkbox, MultiSelect, Text, TextInput } from '@mantine/core'
-import { type AccessKey, CreateAccessKeyCommand, CreateGroupCommand, CreatePolicyCommand, CreateRoleCommand, CreateUserCommand } from '@aws-sdk/client-iam'
+import { CreateAccessKeyCommand, CreateGroupCommand, CreatePolicyCommand, CreateRoleCommand, CreateUserCommand } from '@aws-sdk/client-iam'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useRef, useState } from 'react'
 import t from '#text/iam'
@@ -18,7 +18,7 @@ import { useAction } from '../../components/useAction'
 import { useSession } from '../../shell/session'
 import { formatDocument, trustTemplates } from './documents'
 import { type BucketAccess, BucketAccessFields, policyFor, scopeOf, TemplatePicker, TrustTemplatePicker, Editor } from './Editor'
-import { NewKey } from './NewKey'
+import { showNewKey } from './NewKey'
 
 const namePattern = /^[\w+=,.@-]{1,128}$/
 
@@ -72,7 +72,6 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
   const [into, setInto] = useState<string[]>([])
   const [withKey, setWithKey] = useState(true)
   const [created, setCreated] = useState(false) // The identity exists, and a later step failed.
-  const [key, setKey] = useState<AccessKey>()
   const [attached] = useState(new Set<string>()) // the policies that an earlier attempt has attached
   const [joined] = useState(new Set<string>()) // the groups that an earlier attempt has added the user to
 
@@ -119,26 +118,14 @@ export function CreateIdentity({ kind, forBucket, close }: { kind: Kind; forBuck
     },
     onSuccess: (k) => {
       done(t.isCreated(name))
-      if (k) return setKey(k)
       close()
-      navigate(to(kind, name))
+      const showIdentity = () => navigate(to(kind, name))
+      if (k) showNewKey(k, { bucket: bucket || undefined, prefix }, forBucket ? undefined : showIdentity)
+      else showIdentity()
     },
     onSettled: () => queryClient.invalidateQueries({ queryKey: ['iam'] }),
   })
 
-  if (key) {
-    return (
-      <NewKey
-        of={key}
-        bucket={bucket || undefined}
-        prefix={prefix}
-        close={() => {
-          close()
-          if (!forBucket) navigate(to(kind, name))
-        }}
-      />
-    )
-  }
   const x = t.bucketAccess
   return (
     <Form

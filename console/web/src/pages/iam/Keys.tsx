@@ -13,9 +13,10 @@ import { ago, dateTime } from '../../components/format'
 import { IconMore, IconPlus, IconTrash } from '../../components/icons'
 import { done, failed } from '../../components/notices'
 import { Loaded } from '../../components/State'
+import { useBackgroundTask } from '../../components/unsaved'
 import { useAction } from '../../components/useAction'
 import { ExpiringKeyDialog, RotateKeyDialog } from './KeyDialogs'
-import { NewKey } from './NewKey'
+import { showNewKey } from './NewKey'
 import { Section, State, CurrentUserBadge } from './Section'
 
 type Key = Awaited<ReturnType<typeof listKeys>>[number]
@@ -42,21 +43,20 @@ export function Keys({ user, arn, requireSameName }: { user: string; arn: string
   const may = usePermissions(['iam:ListAccessKeys', 'iam:CreateAccessKey', 'iam:UpdateAccessKey', 'iam:DeleteAccessKey', 'iam:GetAccessKeyLastUsed'], arn)
   const queryKey = ['of', 'user', user, 'keys']
   const keys = useQuery({ queryKey, queryFn: () => listKeys(iam, user), enabled: may['iam:ListAccessKeys'] })
-  const [newKey, setNewKey] = useState<AccessKey>()
   const [deleting, setDeleting] = useState('')
   const refresh = () => queryClient.invalidateQueries({ queryKey: ['of', 'user', user] })
   const [rotating, setRotating] = useState<Key>()
   const [addingExpiring, setAddingExpiring] = useState(false)
   const issued = (key?: AccessKey) => {
-    setNewKey(key)
+    showNewKey(required(key))
     void refresh()
   }
   const make = useAction({
-    mutationFn: async () => (await iam.send(new CreateAccessKeyCommand({ UserName: user }))).AccessKey,
-    onSuccess: setNewKey,
+    mutationFn: async () => showNewKey(required((await iam.send(new CreateAccessKeyCommand({ UserName: user }))).AccessKey)),
     onError: failed,
     onSettled: refresh,
   })
+  useBackgroundTask(make.isPending)
   const toggle = useAction({
     mutationFn: (k: Key) => iam.send(new UpdateAccessKeyCommand({ UserName: user, AccessKeyId: k.AccessKeyId, Status: isOn(k) ? 'Inactive' : 'Active' })),
     onError: failed,
@@ -153,7 +153,6 @@ export function Keys({ user, arn, requireSameName }: { user: string; arn: string
         />
       )}
       {addingExpiring && <ExpiringKeyDialog user={user} issued={issued} close={() => setAddingExpiring(false)} />}
-      {newKey && <NewKey of={newKey} close={() => setNewKey(undefined)} />}
       <DeleteDialog
         open={!!deleting}
         close={() => setDeleting('')}

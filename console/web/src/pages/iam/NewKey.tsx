@@ -4,12 +4,26 @@ import t from '#text/iam'
 import { ClientSettings } from '../../components/ClientSettings'
 import { Copy } from '../../components/Copy'
 import { IconKey } from '../../components/icons'
+import { showSecretDialog } from '../../components/secretDialogs'
 
-/**
- * Shows the secret of a new key. It cannot be retrieved later, so only the button closes the
- * dialog.
- */
-export function NewKey({ of: k, bucket, prefix = '', close }: { of: AccessKey; bucket?: string; prefix?: string; close: () => void }) {
+/** The bucket and the folder to which a key is limited. */
+type Scope = { bucket?: string; prefix?: string }
+
+/** Shows the secret of a new key. It cannot be retrieved later, so only the button closes the dialog. */
+export function showNewKey(key: AccessKey, scope?: Scope, closed?: () => void) {
+  showSecretDialog((close) => (
+    <NewKey
+      of={key}
+      {...scope}
+      close={() => {
+        close()
+        closed?.()
+      }}
+    />
+  ))
+}
+
+function NewKey({ of: k, bucket, prefix = '', close }: Scope & { of: AccessKey; close: () => void }) {
   return (
     <Modal opened onClose={close} title={t.newKey(k.UserName!)} centered size="lg" withCloseButton={false} closeOnClickOutside={false} closeOnEscape={false}>
       <Stack>

@@ -89,12 +89,14 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
       after = page.next
     } while (after)
   }
-  const run = async (task: Task) => {
+  const requireConfirmedState = async () => {
+    await requireConfirmedBucket()
     if (!versioned && (await readVersioning(s3, bucket)) !== 'Unversioned') throw new Failure('refused', t.versioningChanged)
-
+  }
+  const run = async (task: Task) => {
     counted.stop()
     const pages = versioned ? versionsToDelete(s3, bucket, task.stop) : list(task.stop)
-    await remove(s3, bucket, checkingEach(pages, requireConfirmedBucket), task)
+    await remove(s3, bucket, checkingEach(pages, requireConfirmedState), task)
     if (may.listUploads) await abortUploads(task)
   }
 

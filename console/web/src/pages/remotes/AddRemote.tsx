@@ -2,6 +2,7 @@ import { Button, NativeSelect, PasswordInput, Stack, Textarea, TextInput } from 
 import { type ChangeEvent, useState } from 'react'
 import t from '#text/remotes'
 import type { RemoteRequest } from '../../api/schema'
+import { ifNew } from '../../api/admin'
 import { Failure } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import { Form } from '../../components/Form'
@@ -48,7 +49,7 @@ export function useNewRemote(added: (name: string) => void) {
       // The route would replace an existing remote, which imports and rules may be using.
       const existing = await remotesNamed(admin, request.name)
       if (existing.length > 0) throw new Failure('refused', t.taken)
-      return admin.secret('remotes/set', request)
+      return admin.secret('remotes/set', request, ifNew)
     },
     onSuccess: (list) => {
       setRemotes(list)

@@ -1,6 +1,7 @@
 import { PasswordInput, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import t from '#text/remotes'
+import { ifRevision } from '../../api/admin'
 import { requireUnchanged } from '../../api/edits'
 import type { Remote } from '../../api/schema'
 import { Form } from '../../components/Form'
@@ -22,12 +23,13 @@ export function ChangeKeys({ remote, close }: { remote: Remote; close: () => voi
       const [current] = await remotesNamed(admin, remote.name)
       requireUnchanged(shown.revision, current?.revision)
 
-      return admin.secret('remotes/set-keys', {
+      const request = {
         name: remote.name,
         access_key: accessKey.trim(),
         secret_key: secretKey, // A secret key may start or end with a space.
         session_token: token.trim(),
-      })
+      }
+      return admin.secret('remotes/set-keys', request, ifRevision(shown.revision))
     },
     onSuccess: (list) => {
       setRemotes(list)

@@ -3,6 +3,7 @@ import { useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/settings'
 import type { NotifyTarget } from '../../api/schema'
+import { ifNew, ifRevision } from '../../api/admin'
 import { requireUnchanged, requireUnused } from '../../api/edits'
 import { usePermissions } from '../../api/permissions'
 import { DeleteDialog } from '../../components/DeleteDialog'
@@ -120,7 +121,8 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
       if (target) requireUnchanged(target.revision, current.find((other) => other.name === name)?.revision)
       else requireUnused(name, current.map((other) => other.name))
 
-      return admin.secret('notify/put', { account, name, url: url.trim(), token: secret, format: format ?? undefined, ...(usesTLS && showTLS ? tls : {}) })
+      const request = { account, name, url: url.trim(), token: secret, format: format ?? undefined, ...(usesTLS && showTLS ? tls : {}) }
+      return admin.secret('notify/put', request, target ? ifRevision(target.revision) : ifNew)
     },
     onSuccess: async () => {
       await queries.invalidateQueries({ queryKey: ['targets'] })

@@ -80,7 +80,7 @@ export default {
     effectOnVersions:
       'This permanently deletes all objects in the bucket, including their previous versions and delete markers. ' +
       'Versions that Object Lock or an undo window protects are kept. If a version remains, it can become current, even if its object was deleted.',
-    versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so this attempt deleted nothing. Close this dialog, and open it again.',
+    versioningChanged: 'The bucket’s versioning status has changed or cannot be read, so the deletion stopped. Close this dialog, and open it again.',
     abortsUploads: 'Incomplete uploads are aborted.',
     keepsUploads: 'Incomplete uploads are kept, because you do not have permission to list them.',
     summary: (deleted: string, uploads: number, shown: string) =>

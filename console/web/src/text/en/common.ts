@@ -22,6 +22,9 @@ export default {
     'A request got no response, but may have taken effect. Its repetition was rejected, because an object has changed or already exists. ' +
     'Check the result.',
   unconfirmedKey: 'The request may have taken effect. If the list shows a new key, its secret is lost, so rotate or delete that key.',
+  olderNode: (field: string) =>
+    `The node that received the request runs an older release, which does not support “${field}”, so this attempt changed nothing. ` +
+    'Try again when all nodes are upgraded.',
   needsPermissions: (actions: string[], resource: string) => `You need permission for ${actions.join(', ')} on ${resource}.`,
   wholeNumber: (min: number) => `Enter a whole number of at least ${min}.`,
   actions: 'Actions',
@@ -49,6 +52,7 @@ export default {
     canceling: 'Canceling after the requests in progress.',
     canceled: 'You canceled the operation, so it may be incomplete.',
     repeated: 'The interrupted attempt may have processed more.',
+    earlierAttempt: 'The interrupted attempt may have taken effect, which can cause this error. Check the result.',
     problems: 'Skipped and failed items',
     version: (id: string) => `(version ${id})`,
     omitted: (n: string) => `${n} more are not listed.`,

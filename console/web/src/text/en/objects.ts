@@ -115,6 +115,7 @@ export default {
     changed: 'The object changed during the operation, so this attempt did not copy it.',
     changedAfterCopy: 'The object changed after it was copied, so this attempt did not delete it. The destination has the earlier content.',
     notDeleted: (reason: string) => `The object was copied, but deleting the original failed: ${reason}`,
+    deletionUnconfirmed: 'The object was copied, and the original may have been deleted. If it still exists, repeat the move.',
     markerAtRoot: 'A folder marker cannot be copied to the top level of a bucket.',
     annotated:
       'The console cannot copy the annotations of objects larger than 5 GiB, so moving this object would lose its annotations. ' +

@@ -15,6 +15,7 @@ export default {
   closed: 'This bucket is closed to everyone except the root user. Open it first.',
   blockRestored: 'The earlier Block Public Access settings were restored.',
   mayBeSaved: 'The public statement may still have been saved. Try again, or remove it from the bucket’s policy.',
+  mayBeUnblocked: 'The folder’s statement was not saved, but Block Public Access may now be off for bucket policies. Try again, or check the bucket’s settings.',
   leftUnblocked: (reason: string) =>
     `Saving the policy failed: ${reason}. Block Public Access may still be off for bucket policies. Check the bucket’s settings.`,
 }

@@ -39,7 +39,7 @@ export default {
   cancel: (name: string) => `Cancel uploading ${name}`,
   progress: (name: string) => `Upload progress for ${name}`,
   more: (n: number) => `and ${n} more`,
-  abortFailed: (key: string) => `The upload of ${key} has stopped, but its parts remain under the bucket’s incomplete uploads.`,
+  abortFailed: (key: string) => `The upload of ${key} has stopped, but its parts may remain under the bucket’s incomplete uploads.`,
   incomplete: {
     title: 'Incomplete uploads',
     help:
