@@ -7,17 +7,23 @@ import (
 
 // Gate wraps the S3 handler h. It allows cross-origin requests from the console to everything that
 // h serves, including the admin API, IAM and STS. It also redirects a browser that opens the S3
-// address to the console. All other requests pass through unchanged.
+// address to the console, and rejects a browser's own repetition of a console request. All other
+// requests pass through unchanged.
 //
 // Requests from other origins remain subject to each bucket's CORS rules. Gate never sets
 // Access-Control-Allow-Credentials, because the console uses no cookies and signs each request
 // itself.
 func (p *Places) Gate(h http.Handler, hostBucket func(host string) string) http.Handler {
+	var attempts recentAttempts
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		origin := r.Header["Origin"]
 		switch {
 		case len(origin) == 1 && p.isConsole(origin[0], r):
 			if r = p.admit(w, r, origin[0]); r == nil {
+				return
+			}
+			if isRepeat := attempts.record(r); isRepeat {
+				rejectRepeat(w)
 				return
 			}
 		case r.URL.Path == "/" && opensPage(r) && hostBucket(r.Host) == "":

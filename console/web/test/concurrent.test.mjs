@@ -1337,6 +1337,14 @@ await run({
     await shows('may have taken effect')
     assert.deepEqual(await listUploads(), [])
 
+    await callS3('CreateMultipartUpload', { Bucket, Key: 'key' })
+    await visit(`/uploads/${Bucket}`)
+    await loseResponse(isRequest('DELETE', 'uploadId='))
+    await openDialog(button('Abort the upload of key'))
+    await press('Abort')
+    await announced('Aborted 1 upload')
+    assert.deepEqual(await listUploads(), [])
+
     const buffer = Buffer.alloc(16 * 2 ** 20 + 1)
     await visit(`/objects/${Bucket}`)
     await button('Upload').waitFor()
@@ -1347,6 +1355,69 @@ await run({
     await announcedPart('The object may have been stored')
     assert.equal((await callS3('HeadObject', { Bucket, Key: 'large' })).ContentLength, buffer.length)
     assert.deepEqual(await listUploads(), [])
+  },
+
+  async 'a request that the browser repeats after a connection reset runs once'() {
+    const sendTwice = (matches) => {
+      let attempts = 0
+      return intercept(matches, async (route) => {
+        if (++attempts === 1) await forward(route)
+        await route.fallback()
+      })
+    }
+    const UserName = 'reset'
+    await callIAM('CreateUser', { UserName })
+    await visit(`/user/${UserName}`)
+    await sendTwice(isAction('CreateAccessKey'))
+    await button('Create access key').click()
+    await announcedPart('its secret is lost')
+    assert.equal((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata.length, 1)
+
+    const Bucket = 'reset'
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'original', 'data')
+    await visit(`/objects/${Bucket}`)
+    await sendTwice(isCopy)
+    await chooseFor('original', 'Copy')
+    await dialog.getByLabel('Destination path').fill('copy')
+    await press('Copy')
+    await announced('Copied 1 object')
+    assert.equal(await read(Bucket, 'copy'), 'data')
+
+    await visit('/accounts')
+    await sendTwice(isRequest('POST', 'accounts/create'))
+    await openDialog(button('Create account'))
+    await dialog.getByRole('textbox').fill('reset')
+    await press('Create account')
+    await shows('the new secret is lost')
+    assert.ok((await adminGet('accounts')).accounts.some((a) => a.name === 'reset'))
+  },
+
+  async 'a policy with new tags, and the rate limit of a bucket that was created again, are not deleted'() {
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 's3:GetObject', Resource: '*' }] })
+    const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: 'retagged', PolicyDocument })).Policy.Arn
+    await visit(`/policy/retagged?${new URLSearchParams({ arn: PolicyArn })}`)
+    await openDialog(button('Delete policy'))
+    await dialog.getByRole('textbox').fill('retagged')
+    await shows('No other resources are affected.')
+    await responses()
+    await callIAM('TagPolicy', { PolicyArn, Tags: [{ Key: 'owner', Value: 'them' }] })
+    await press('Delete policy')
+    await shows('This attempt deleted nothing')
+    await callIAM('GetPolicy', { PolicyArn })
+
+    const bucket = 'limited-again'
+    const limit = () => signed('POST', '/-/admin/v1/rate-limits/set', {}, JSON.stringify({ bucket, requests_per_second: 1000 }))
+    await callS3('CreateBucket', { Bucket: bucket })
+    await limit()
+    await visit('/accounts')
+    const remove = page.getByRole('button', { name: new RegExp(`^Remove.*${bucket}`) })
+    await Promise.all([page.waitForResponse(/buckets\/mine/), openDialog(remove)])
+    await recreate(bucket)
+    await limit()
+    await dialog.locator('button[type=submit]').click()
+    await shows('created a new one with the same name')
+    assert.ok((await adminGet('rate-limits')).limits.some((l) => l.bucket === bucket))
   },
 
   async 'the secret of a rotated key is shown even if the user goes back during the request'() {

@@ -7,7 +7,7 @@ import { endpoint, start } from '../start'
 import type { GetResponses, PostRequests, PostResponses, TraceLine } from './schema'
 import { clockFailure, Failure, failureOf, type Kind } from './failure'
 import type { Keys } from './keys'
-import { changeFailure } from './unconfirmed'
+import { changeFailure, newAttempt } from './unconfirmed'
 import { withoutControls } from './xml'
 
 type Query = Record<string, string | string[]>
@@ -38,7 +38,7 @@ const search = (query: Query) =>
 const checkRoute = /\/(preview|plan|try|check|test)$/
 
 /** The codes of the errors that leave the outcome of a change open. The code is empty if the server has not responded. */
-const indefiniteCodes = ['', 'outcome unknown', 'timeout', 'canceled', 'internal', 'SlowDown']
+const indefiniteCodes = ['', 'outcome unknown', 'timeout', 'canceled', 'internal', 'SlowDown', 'RequestRepeated']
 
 /** Matches the error of a node that does not support a field of a request, as during a rolling upgrade. */
 const unknownField = /invalid request body: unknown field "(\w+)"/
@@ -99,8 +99,10 @@ export class AdminClient {
   }
 
   private async send<T>(method: string, path: string, query: Query, body?: unknown, options?: Options): Promise<T> {
+    const isChange = method === 'POST' && !checkRoute.test(path) && !(body as { dry_run?: boolean }).dry_run
+    const headers = { ...options?.headers, ...(isChange && newAttempt()) }
     try {
-      const response = await signedFetch(this.keys, method, base + path, query, JSON.stringify(body), options)
+      const response = await signedFetch(this.keys, method, base + path, query, JSON.stringify(body), { ...options, headers })
       const result = JSON.parse(await response.text()) as T
       this.hasResponded = true
       return result
@@ -110,7 +112,6 @@ export class AdminClient {
       if (newField) throw new Failure('refused', common.olderNode(newField))
 
       const hasNoVerdict = indefiniteCodes.includes(code)
-      const isChange = method === 'POST' && !checkRoute.test(path) && !(body as { dry_run?: boolean }).dry_run
       throw isChange && hasNoVerdict ? changeFailure(e) : e
     }
   }

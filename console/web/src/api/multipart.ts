@@ -1,7 +1,7 @@
 import { AbortMultipartUploadCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
 import { failureOf, unlessDenied } from './failure'
 import { decodeKey } from './objects'
-import { changeFailure } from './unconfirmed'
+import { changeFailure, wasRepeated } from './unconfirmed'
 
 /** A multipart upload that was neither completed nor aborted. */
 export type IncompleteUpload = { key: string; id: string; started?: Date }
@@ -33,7 +33,10 @@ export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: Inc
   try {
     // The abort itself also succeeds for a completed upload.
     await unlessDenied(s3.send(new ListPartsCommand({ Bucket, Key: key, UploadId: id, MaxParts: 1 })))
-    await s3.send(new AbortMultipartUploadCommand({ Bucket, Key: key, UploadId: id }))
+    await s3.send(new AbortMultipartUploadCommand({ Bucket, Key: key, UploadId: id })).catch((e: unknown) => {
+      // If a response is lost, the repetition finds the result of the first attempt.
+      if (!wasRepeated(e) || failureOf(e).code !== 'NoSuchUpload') throw e
+    })
     return true
   } catch (e) {
     if (failureOf(e).code !== 'NoSuchUpload') throw changeFailure(e)

@@ -24,6 +24,9 @@ export const wasRepeated = (response: unknown) => ((response as { $metadata?: { 
 /** Returns the message for a failed condition. `unchanged` says that nothing was changed, which is unknown if the request was repeated. */
 export const unmetCondition = (response: unknown, unchanged: string) => (wasRepeated(response) ? t.unconfirmedRepeat : unchanged)
 
+/** Returns the header by which the server rejects a browser's own repetition of a request. The SDK adds it to its requests. */
+export const newAttempt = () => ({ 'amz-sdk-invocation-id': crypto.getRandomValues(new Uint32Array(4)).join('-') })
+
 export const readCommand = /^(Get|Head|List|Simulate)/
 
 /** Runs the attempt of an SDK command. The SDK does not retry the errors that changeFailure replaces. */

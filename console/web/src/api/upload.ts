@@ -20,7 +20,7 @@ import { forgetUpload, isOwnUpload, rememberUpload } from './ownUploads'
 import { required } from './required'
 import type { Session } from './session'
 import { versionEffect } from './suspended'
-import { changeFailure, wasRepeated } from './unconfirmed'
+import { changeFailure, newAttempt, wasRepeated } from './unconfirmed'
 import { withoutControls } from './xml'
 
 // Uploads continue while the user visits other pages. Each part has a checksum, so the server
@@ -414,6 +414,7 @@ function put(url: string, head: { ChecksumCRC32?: string; ContentType?: string; 
   return new Promise((done, fail) => {
     const r = new XMLHttpRequest()
     r.open('PUT', url)
+    for (const [name, value] of Object.entries(newAttempt())) r.setRequestHeader(name, value)
     r.setRequestHeader('x-amz-checksum-crc32', head.ChecksumCRC32 ?? '')
     if (head.ContentType) r.setRequestHeader('Content-Type', head.ContentType)
     if (head.IfMatch) r.setRequestHeader('If-Match', head.IfMatch)

@@ -4,6 +4,7 @@ import { useState } from 'react'
 import common from '#text/common'
 import t from '#text/ratelimits'
 import type { AdminClient } from '../../api/admin'
+import { useRequireSameBucket } from '../../api/buckets'
 import { requireUnchanged, same } from '../../api/edits'
 import { Failure } from '../../api/failure'
 import type { RateLimit } from '../../api/schema'
@@ -51,6 +52,11 @@ export function RateLimits() {
   const startRemoving = (l: RateLimit) => {
     setRemoving(l)
     setListed(list.data?.limits ?? [])
+  }
+  const requireSameBucket = useRequireSameBucket(removing?.bucket ?? '')
+  const remove = async (limit: RateLimit) => {
+    if (limit.bucket) await requireSameBucket()
+    await admin.post('rate-limits/set', { ...subject(limit), requests_per_second: 0, bytes_per_second: 0 })
   }
   if (!may['admin:GetQuotas']) return null
 
@@ -106,7 +112,7 @@ export function RateLimits() {
         confirmLabel={t.remove}
         shown={[removing]}
         read={() => limitsOf(admin, subject(required(removing)))}
-        remove={() => admin.post('rate-limits/set', { ...subject(required(removing)), requests_per_second: 0, bytes_per_second: 0 })}
+        remove={() => remove(required(removing))}
         requireDeleted={() => requireNotRenamed(admin, required(removing), listed)}
         deleted={() => {
           done(t.removed)
@@ -143,8 +149,10 @@ function Edit({ of, close }: { of?: RateLimit; close: () => void }) {
   const size = form.bytes.replaceAll(/\s/g, '').replace(/\/s$/, '')
   const validRequests = /^\s*\d*\s*$/.test(form.requests)
   const complete = !!of || (!!(scope === 'user' ? entered.user : (entered.bucket ?? entered.account)) && !!(form.requests.trim() || size))
+  const requireSameBucket = useRequireSameBucket(of?.bucket ?? '')
   const save = useAction({
     mutationFn: async () => {
+      if (of?.bucket) await requireSameBucket()
       const target = of ? subject(of) : entered
       const [current] = await limitsOf(admin, { ...target, account: target.account || ownAccount })
       if (of) requireUnchanged(of, current)

@@ -1,6 +1,7 @@
 import { Alert, Button, Group, Modal, Stack, Text } from '@mantine/core'
 import type { AccessKey } from '@aws-sdk/client-iam'
 import t from '#text/iam'
+import { required } from '../../api/required'
 import { ClientSettings } from '../../components/ClientSettings'
 import { Copy } from '../../components/Copy'
 import { IconKey } from '../../components/icons'
@@ -25,13 +26,13 @@ export function showNewKey(key: AccessKey, scope?: Scope, closed?: () => void) {
 
 function NewKey({ of: k, bucket, prefix = '', close }: Scope & { of: AccessKey; close: () => void }) {
   return (
-    <Modal opened onClose={close} title={t.newKey(k.UserName!)} centered size="lg" withCloseButton={false} closeOnClickOutside={false} closeOnEscape={false}>
+    <Modal opened onClose={close} title={t.newKey(required(k.UserName))} centered size="lg" withCloseButton={false} closeOnClickOutside={false} closeOnEscape={false}>
       <Stack>
         <Alert color="yellow" variant="light" icon={<IconKey />}>
           {t.newKeyWhy} {bucket && t.bucketAccess.scope(bucket, prefix)}
         </Alert>
-        <Secret name={t.accessKey} value={k.AccessKeyId!} copy={t.copyAccess} />
-        <Secret name={t.secretKey} value={k.SecretAccessKey!} copy={t.copySecret} />
+        <Secret name={t.accessKey} value={required(k.AccessKeyId)} copy={t.copyAccess} />
+        <Secret name={t.secretKey} value={required(k.SecretAccessKey)} copy={t.copySecret} />
         <ClientSettings id={k.AccessKeyId} secret={k.SecretAccessKey} bucket={bucket} prefix={prefix} />
         <Group justify="flex-end">
           <Button onClick={close}>{t.done}</Button>

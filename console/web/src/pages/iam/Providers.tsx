@@ -7,6 +7,7 @@ import {
   type IAMClient,
   ListOpenIDConnectProvidersCommand,
   RemoveClientIDFromOpenIDConnectProviderCommand,
+  type Tag,
 } from '@aws-sdk/client-iam'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
@@ -27,7 +28,7 @@ import { Arn } from './Arn'
 const x = t.providers
 const queryKey = ['iam', 'providers']
 
-type Provider = { arn: string; name: string; clients: string[]; created?: Date; thumbprints?: string[] }
+type Provider = { arn: string; name: string; clients: string[]; created?: Date; thumbprints?: string[]; tags?: Tag[] }
 
 async function listProviders(iam: IAMClient): Promise<Provider[]> {
   const { OpenIDConnectProviderList = [] } = await iam.send(new ListOpenIDConnectProvidersCommand({}))
@@ -37,7 +38,7 @@ async function listProviders(iam: IAMClient): Promise<Provider[]> {
 
 async function readProvider(iam: IAMClient, arn: string): Promise<Provider> {
   const p = await iam.send(new GetOpenIDConnectProviderCommand({ OpenIDConnectProviderArn: arn }))
-  return { arn, name: p.Url!, clients: p.ClientIDList ?? [], created: p.CreateDate, thumbprints: p.ThumbprintList }
+  return { arn, name: p.Url!, clients: p.ClientIDList ?? [], created: p.CreateDate, thumbprints: p.ThumbprintList, tags: p.Tags }
 }
 
 /** Lists the identity providers. Roles define the permissions of their users. */

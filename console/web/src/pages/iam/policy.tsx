@@ -66,7 +66,7 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
   const mayDelete = !provided && deletePolicyActions.every((a) => may[a])
   const contents = async () => {
     const [current, all, allVersions] = await Promise.all([readPolicy(iam, arn), identitiesWithPolicy(iam, arn), versionsOf(iam, arn)])
-    return [[current.PolicyId, current.DefaultVersionId], ...all, ...allVersions.map((v) => v.VersionId)]
+    return [[current.PolicyId, current.DefaultVersionId], ...all, ...allVersions.map((v) => v.VersionId), ...(current.Tags ?? [])]
   }
   const shownContents = useShown({ queryKey: [...key, 'contents'], queryFn: contents, gcTime: 0 }, mayDelete)
   return (
