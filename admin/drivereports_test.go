@@ -113,6 +113,15 @@ func TestSharedDiskIsCountedOnce(t *testing.T) {
 	}
 }
 
+func TestPublicReadinessReportsADegradedClusterWithoutDetails(t *testing.T) {
+	h := newFake().handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(cfg *Config) {
+		cfg.MetricsAllowed = func(*http.Request) bool { return false }
+	})
+	if _, body := ask(t, h, "GET", "/-/ready"); !strings.Contains(body, `"degraded": true`) || strings.Contains(body, "drive") {
+		t.Errorf("with an offline drive, readiness is %s, want it degraded, and no details", body)
+	}
+}
+
 func TestReadinessReportsWhetherWritesWork(t *testing.T) {
 	f := newFake() // The second of two drives is offline, and a write needs both.
 	h := f.handler()

@@ -1491,4 +1491,23 @@ await run({
     await signIn(page, credentials)
     await button('Sign out').waitFor()
   },
+
+  async 'a required change of the password succeeds if the browser repeats it'() {
+    const UserName = 'renewing'
+    await callIAM('CreateUser', { UserName })
+    await callIAM('CreateLoginProfile', { UserName, Password: 'The-first-one-1', PasswordResetRequired: true })
+    await button('Sign out').click()
+    await page.getByText('Password', { exact: true }).click()
+    await page.getByLabel('User name', { exact: true }).fill(UserName)
+    await page.getByLabel('Password', { exact: true }).last().fill('The-first-one-1')
+    await button('Sign in').click()
+    await page.getByLabel('New password').fill('The-second-one-2')
+    await intercept(
+      (request) => !!request.postData()?.includes('NewPassword='),
+      (route) => forward(route).then(() => route.fallback()),
+    )
+    await button('Sign in').click()
+    await button('Sign out').waitFor()
+    assert.equal((await callIAM('GetLoginProfile', { UserName })).LoginProfile.PasswordResetRequired, false)
+  },
 }, () => other.stop())

@@ -25,6 +25,13 @@ export function requireUnchanged<T>(before: T, current: T) {
   if (!same(before, current)) throw new ConcurrentChange()
 }
 
+/** Like requireUnchanged, for an item of the admin API. A node of release 0.8.0 lists no revision, so `fields` are compared instead. */
+export function requireSameRevision<T extends { revision?: number }>(before: T, current: T | undefined, fields: (keyof T)[]) {
+  const compared: (keyof T)[] = before.revision && current?.revision ? ['revision'] : fields
+  const valuesOf = (item?: T) => item && compared.map((field) => item[field])
+  requireUnchanged(valuesOf(before), valuesOf(current))
+}
+
 /** Runs the steps of a change. If one fails after another has returned a response, the error has the given consequence. */
 export async function runInOrder(steps: (() => Promise<unknown>)[], consequence: string) {
   let hasChanged = false

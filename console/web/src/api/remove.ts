@@ -6,7 +6,7 @@ import type { Fingerprints } from './fingerprints'
 import type { Session } from './session'
 import { prepareVersionCheck } from './suspended'
 import type { Task } from './task'
-import { changeFailure, unmetCondition } from './unconfirmed'
+import { asUnconfirmed, changeFailure, unmetCondition, wasRepeated } from './unconfirmed'
 import type { Counted, Item, Pages } from './walk'
 import { fitsXML } from './xml'
 
@@ -78,7 +78,8 @@ async function removePage(s3: S3Client, Bucket: string, items: Item[], task: Tas
     task.succeed(Objects.length - Errors.length)
     for (const { Key = '', VersionId, Code, Message = '' } of Errors) {
       if (await recordUnmet(Key, Code, response)) continue
-      task.fail(Key, changeFailure(new Failure(kinds[Code ?? ''] ?? 'refused', Message, Code)), VersionId)
+      const failure = new Failure(kinds[Code ?? ''] ?? 'refused', Message, Code)
+      task.fail(Key, wasRepeated(response) ? asUnconfirmed(failure) : changeFailure(failure), VersionId)
     }
   }
 

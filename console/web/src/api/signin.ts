@@ -1,7 +1,7 @@
 import { Sha256 } from '@aws-crypto/sha256-js'
 import { endpoint } from '../start'
 import { requestTo, signer } from './admin'
-import { Failure } from './failure'
+import { Failure, failureOf } from './failure'
 import type { Keys } from './keys'
 
 // STS operations that AWS's SDK does not have. See docs/guides/users-and-policies.md.
@@ -17,6 +17,16 @@ export const credentialsForLDAP = (name: string, password: string) => requestCre
  */
 export const credentialsForPassword = (account: string, name: string, password: string, next?: string) =>
   requestCredentials({ Action: 'GetSessionTokenByPassword', UserName: name, Password: password, DurationSeconds: String(passwordSession), ...(account && { Account: account }), ...(next && { NewPassword: next }) })
+
+/** Signs in, and replaces the password. If an interrupted attempt has already stored the new one, it signs in with that. */
+export async function credentialsForNewPassword(account: string, name: string, password: string, next: string): Promise<Keys> {
+  try {
+    return await credentialsForPassword(account, name, password, next)
+  } catch (e) {
+    if (failureOf(e).kind === 'refused') throw e
+    return credentialsForPassword(account, name, next).catch(() => Promise.reject(e))
+  }
+}
 
 export const changeRequired = 'PasswordChangeRequired'
 

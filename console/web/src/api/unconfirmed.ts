@@ -12,8 +12,11 @@ import { failureOf, isTransient } from './failure'
  * request that the SDK has repeated. Without `consequence`, an error keeps the one that it has.
  */
 export function changeFailure(error: unknown, consequence?: string): unknown {
-  if (!isTransient(error) && !wasRepeated(error)) return error
+  return isTransient(error) || wasRepeated(error) ? asUnconfirmed(error, consequence) : error
+}
 
+/** Returns an error that says that its change may have taken effect. */
+export function asUnconfirmed(error: unknown, consequence?: string) {
   const failure = failureOf(error)
   return failure.withConsequence(consequence ?? (failure.consequence || t.unconfirmed))
 }

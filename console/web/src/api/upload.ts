@@ -349,7 +349,7 @@ export class Uploader {
       const url = await getSignedUrl(this.s3, command() as PutObjectCommand, { expiresIn: 3600, unhoistableHeaders: new Set(['x-amz-checksum-crc32']) })
       try {
         if (isObject) await this.requireSameExisting(u)
-        const request = put(url, command().input, body, u.cancel.signal, notify)
+        const request = put(url, command().input, isObject ? newAttempt() : {}, body, u.cancel.signal, notify) // A part may be repeated.
         return await (isObject ? this.commit(u, request) : request)
       } catch (e) {
         // An earlier attempt may have succeeded although its response was lost.
@@ -410,11 +410,11 @@ const pause = (ms: number, signal: AbortSignal) =>
   })
 
 /** Unlike fetch, XMLHttpRequest reports upload progress. It also streams the data from disk. */
-function put(url: string, head: { ChecksumCRC32?: string; ContentType?: string; IfMatch?: string; IfNoneMatch?: string }, body: Blob, signal: AbortSignal, notify: (sent: number) => void): Promise<string> {
+function put(url: string, head: { ChecksumCRC32?: string; ContentType?: string; IfMatch?: string; IfNoneMatch?: string }, label: Record<string, string>, body: Blob, signal: AbortSignal, notify: (sent: number) => void): Promise<string> {
   return new Promise((done, fail) => {
     const r = new XMLHttpRequest()
     r.open('PUT', url)
-    for (const [name, value] of Object.entries(newAttempt())) r.setRequestHeader(name, value)
+    for (const [name, value] of Object.entries(label)) r.setRequestHeader(name, value)
     r.setRequestHeader('x-amz-checksum-crc32', head.ChecksumCRC32 ?? '')
     if (head.ContentType) r.setRequestHeader('Content-Type', head.ContentType)
     if (head.IfMatch) r.setRequestHeader('If-Match', head.IfMatch)

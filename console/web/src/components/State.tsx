@@ -15,7 +15,7 @@ export function failureText(f: Failure): { title: string; text: string } {
 }
 
 function causeText(f: Failure): { title: string; text: string } {
-  const detail = [f.message, f.code && f.code !== f.message && /^[A-Z]/.test(f.code) ? `(${f.code})` : ''].filter(Boolean).join(' ') // The title already shows the admin API's error kind.
+  const detail = [f.message, f.code && ![f.message, 'Unknown'].includes(f.code) && /^[A-Z]/.test(f.code) ? `(${f.code})` : ''].filter(Boolean).join(' ') // The title already shows the admin API's error kind.
   if (f.kind === 'unreachable') return { title: t.failed.unreachable, text: t.failed.unreachableWhy(endpoint) }
   if (f.kind === 'clock') return { title: t.failed.clock, text: t.failed.clockWhy }
   return { title: t.failed[f.kind], text: detail }

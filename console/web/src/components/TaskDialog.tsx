@@ -3,7 +3,7 @@ import { useQueryClient } from '@tanstack/react-query'
 import { type ReactNode, useEffect, useRef, useState } from 'react'
 import t from '#text/common'
 import { useRequireSameBucket } from '../api/buckets'
-import { isTransient } from '../api/failure'
+import { failureOf, isTransient } from '../api/failure'
 import { refreshObjects } from '../api/objectQueries'
 import { type Tally, Task } from '../api/task'
 import { changeFailure } from '../api/unconfirmed'
@@ -72,7 +72,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
 
     const tally = task.snapshot()
     const remark = wasUnconfirmed.current ? t.task.repeated : undefined
-    wasUnconfirmed.current ||= isTransient(error)
+    wasUnconfirmed.current ||= isTransient(error) || (!!error && failureOf(error).consequence === t.unconfirmed)
     if (!open.current) reportClosed(summary(tally), tally, error)
     else if (error && tally.done === 0) setState({ phase: 'form', error, remark })
     else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted, remark })

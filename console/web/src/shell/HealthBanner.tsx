@@ -8,7 +8,7 @@ import { IconWarning } from '../components/icons'
 import { Link, to } from '../components/router'
 import { endpoint } from '../start'
 
-type Readiness = { status?: string; writes?: boolean; missing?: string[]; no_leader?: string }
+type Readiness = { status?: string; writes?: boolean; degraded?: boolean }
 
 /** Returns the health that the public readiness check reports. It returns null if all is well, or if a reverse proxy blocks the check. */
 async function publicHealth(): Promise<Omit<Health, 'why'> | null> {
@@ -21,7 +21,7 @@ async function publicHealth(): Promise<Omit<Health, 'why'> | null> {
   if (!ready.status) return null
   if (ready.status !== 'ready') return { level: 'bad', ...t.banner.notReady }
   if (!ready.writes) return { level: 'bad', ...t.banner.noWrites }
-  return ready.missing?.length || ready.no_leader ? { level: 'warning', ...t.banner.degraded } : null
+  return ready.degraded ? { level: 'warning', ...t.banner.degraded } : null
 }
 
 /** Returns the cluster's health if it is degraded, failing or unknown. Operators get the details of the Health page. */

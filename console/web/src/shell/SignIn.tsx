@@ -4,7 +4,7 @@ import t from '#text/signin'
 import type { Failure } from '../api/failure'
 import { signInWithProvider } from '../api/oidc'
 import { Session } from '../api/session'
-import { changeRequired, credentialsForLDAP, credentialsForPassword } from '../api/signin'
+import { changeRequired, credentialsForLDAP, credentialsForNewPassword, credentialsForPassword } from '../api/signin'
 import { setTabTitle } from '../components/browserTab'
 import { Message } from '../components/Code'
 import { IconWarning, Logo } from '../components/icons'
@@ -49,7 +49,7 @@ export function SignIn({ expired, onSignedIn }: { expired: boolean; onSignedIn: 
         onSignedIn(await Session.open(keys, renew))
       } else if (method === 'user') {
         const [password, next] = [String(form.get('password')), String(form.get('next') ?? '')]
-        const keys = await credentialsForPassword(text('account'), text('user'), password, next)
+        const keys = await (next ? credentialsForNewPassword : credentialsForPassword)(text('account'), text('user'), password, next)
         onSignedIn(await Session.open(keys, () => credentialsForPassword(text('account'), text('user'), next || password)))
       } else {
         const renewCredentials = () => credentialsForLDAP(text('user'), String(form.get('password')))
@@ -183,7 +183,8 @@ function useReadiness(): string {
     const poll = async () => {
       try {
         const answer = await fetch(endpoint + '/-/ready', { signal: controller.signal, credentials: 'omit', cache: 'no-store' })
-        setWhy(answer.ok ? '' : ((await answer.json()).reason ?? answer.statusText))
+        const { reason, status } = answer.ok ? {} : ((await answer.json()) as { reason?: string; status?: string })
+        setWhy(reason ?? status ?? '')
       } catch {
         setWhy('')
       }

@@ -2,7 +2,7 @@ import { PasswordInput, Text, TextInput } from '@mantine/core'
 import { useState } from 'react'
 import t from '#text/remotes'
 import { ifRevision } from '../../api/admin'
-import { requireUnchanged } from '../../api/edits'
+import { requireSameRevision } from '../../api/edits'
 import type { Remote } from '../../api/schema'
 import { Form } from '../../components/Form'
 import { done } from '../../components/notices'
@@ -21,7 +21,7 @@ export function ChangeKeys({ remote, close }: { remote: Remote; close: () => voi
   const save = useAction({
     mutationFn: async () => {
       const [current] = await remotesNamed(admin, remote.name)
-      requireUnchanged(shown.revision, current?.revision)
+      requireSameRevision(shown, current, ['url', 'access_key'])
 
       const request = {
         name: remote.name,

@@ -4,7 +4,7 @@ import { useState } from 'react'
 import t from '#text/settings'
 import type { NotifyTarget } from '../../api/schema'
 import { ifNew, ifRevision } from '../../api/admin'
-import { requireUnchanged, requireUnused } from '../../api/edits'
+import { requireSameRevision, requireUnused } from '../../api/edits'
 import { usePermissions } from '../../api/permissions'
 import { DeleteDialog } from '../../components/DeleteDialog'
 import { Form } from '../../components/Form'
@@ -118,7 +118,7 @@ export function TargetForm({ target, taken, close }: { target?: NotifyTarget; ta
   const save = useAction({
     mutationFn: async () => {
       const current = ((await admin.get('notify/targets')).targets ?? []).filter((other) => other.account === account)
-      if (target) requireUnchanged(target.revision, current.find((other) => other.name === name)?.revision)
+      if (target) requireSameRevision(target, current.find((other) => other.name === name), ['url', 'format', 'has_token', 'tls_ca', 'tls_cert', 'tls_skip_verify'])
       else requireUnused(name, current.map((other) => other.name))
 
       const request = { account, name, url: url.trim(), token: secret, format: format ?? undefined, ...(usesTLS && showTLS ? tls : {}) }
