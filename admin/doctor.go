@@ -128,9 +128,7 @@ func (h *Handler) examine(ctx context.Context, may func(auth.Action) bool, check
 	if err := h.Ready(ready); err != nil {
 		x.NotReady = errs.Public(err)
 	}
-	if h.Config.NoLeader != nil {
-		x.NoLeader = h.Config.NoLeader()
-	}
+	x.NoLeader = h.noLeaderAfterElection(ctx)
 	if x.NoLeader != "" && may("admin:GetStatus") { // Only the advice depends on this.
 		plan, err := h.Operator.PlanRecovery(ctx, adminapi.RecoverRequest{})
 		x.PossibleMajority = plan.Unreachable

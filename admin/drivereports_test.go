@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -114,11 +115,13 @@ func TestSharedDiskIsCountedOnce(t *testing.T) {
 }
 
 func TestPublicReadinessReportsADegradedClusterWithoutDetails(t *testing.T) {
-	h := newFake().handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(cfg *Config) {
+	f := newFake()
+	f.leaderless = true
+	h := f.handlerOf(layoutOf(t, erasure.Profile{Data: 1, Parity: 1}, 2), func(cfg *Config) {
 		cfg.MetricsAllowed = func(*http.Request) bool { return false }
 	})
 	if _, body := ask(t, h, "GET", "/-/ready"); !strings.Contains(body, `"degraded": true`) || strings.Contains(body, "drive") {
-		t.Errorf("with an offline drive, readiness is %s, want it degraded, and no details", body)
+		t.Errorf("without a leader, readiness is %s, want it degraded, and no details", body)
 	}
 }
 

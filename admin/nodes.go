@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
+	"github.com/ostraka/ostraka/internal/retry"
 )
 
 // noLeader is the start of the message that is shown while the control plane has no leader.
@@ -20,6 +22,42 @@ func (h *Handler) noLeaderReason() string {
 		why = noLeader + why
 	}
 	return why
+}
+
+const (
+	// electionWait is how long a diagnosis waits for an election that can succeed.
+	electionWait = 3 * time.Second
+	electionPoll = 20 * time.Millisecond
+)
+
+// noLeaderAfterElection returns the result of Config.NoLeader. While most voters are running, it first
+// waits for their election, which follows every failure of the leader's drive.
+func (h *Handler) noLeaderAfterElection(ctx context.Context) string {
+	if h.Config.NoLeader == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, electionWait)
+	defer cancel()
+	for {
+		why := h.Config.NoLeader()
+		if why == "" || !h.mostVotersRun() || !retry.Sleep(ctx, electionPoll) {
+			return why
+		}
+	}
+}
+
+func (h *Handler) mostVotersRun() bool {
+	if h.Voters == nil {
+		return false
+	}
+	voters := h.Voters()
+	running := 0
+	for _, v := range voters {
+		if v.Here {
+			running++
+		}
+	}
+	return 2*running > len(voters)
 }
 
 // allNodes returns the nodes of the cluster, or nil in a standalone server.

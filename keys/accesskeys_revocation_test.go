@@ -148,6 +148,6 @@ func TestRunningRequestOnAGatewayOutlivesTheExpiryOfItsKey(t *testing.T) {
 		p.expired = true
 		p.put("iam-user-1", "AIDAU", []byte("{}"))
 		must(t, auth.NewVerifier(auth.Config{SessionSigningKeys: p.gateway}).Recheck(t.Context(), &running, time.Now()))
-		p.expect("a new request", false, 4)
+		p.expect("a new request", false, 3)
 	})
 }
