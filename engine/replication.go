@@ -8,5 +8,7 @@ import "github.com/ostraka/ostraka/replication/replicate"
 // New does not create the sender, because its destinations read from the engine's object store.
 func (e *Engine) NewSender(destinations replicate.Destinations) *replicate.Sender {
 	checks := e.Healer.Config.Checks
-	return replicate.New(e.Healer.Env, e.Objects, destinations, func() bool { return checks == nil || checks.Mine() })
+	sender := replicate.New(e.Healer.Env, e.Objects, destinations, func() bool { return checks == nil || checks.Mine() })
+	sender.Freshness = e.Freshness
+	return sender
 }

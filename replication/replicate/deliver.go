@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/ostraka/ostraka/bucket"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/object"
 )
@@ -21,7 +22,7 @@ var errDeferred = errors.New("the transfer is postponed")
 // deliver handles the oldest pending changes of a key. more reports that further ones may be pending.
 func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	a := addressOf(l.id.bucket, key)
-	k, err := l.s.marks.Backlog(ctx, a, object.MaxAcks-1, l.sends)
+	k, err := l.s.marks.Backlog(l.s.withCurrentSettings(ctx), a, object.MaxAcks-1, l.sends)
 	if err != nil {
 		return false, Unreadable(err)
 	}
@@ -48,6 +49,21 @@ func (l *lane) deliver(ctx context.Context, key string) (more bool, err error) {
 	}
 	return more, l.recheck(ctx, a, &k)
 }
+
+// withCurrentSettings returns a context whose first quorum read also brings the settings up to date.
+func (s *Sender) withCurrentSettings(ctx context.Context) context.Context {
+	if s.Freshness == nil {
+		return ctx
+	}
+	check := new(freshness.Check)
+	check.Begin(ctx, s.Freshness, noDecisions{})
+	return check
+}
+
+// noDecisions is a freshness.Request that consults the settings only after its check.
+type noDecisions struct{}
+
+func (noDecisions) Recheck() error { return nil }
 
 // sends reports whether v is due for a transfer.
 func (l *lane) sends(v *object.MarkedVersion) bool {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/parallel"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/internal/tick"
@@ -28,6 +29,10 @@ const (
 
 // Sender replicates the partitions of one process's drives.
 type Sender struct {
+	// Freshness, if set, makes a delivery wait for the settings that the drives' nodes report, such as a
+	// revoked grant. Set it before Run.
+	Freshness freshness.Source
+
 	env          *work.Env
 	store        *object.Store
 	marks        object.Replicator

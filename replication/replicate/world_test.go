@@ -24,6 +24,7 @@ import (
 	"github.com/ostraka/ostraka/cluster/clustertest"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/erasure"
+	"github.com/ostraka/ostraka/internal/freshness"
 	"github.com/ostraka/ostraka/internal/retry"
 	"github.com/ostraka/ostraka/metadata"
 	"github.com/ostraka/ostraka/node"
@@ -56,6 +57,8 @@ type world struct {
 	rotten atomic.Bool  // all shard files appear damaged
 	// onlyAcceptor is the number of the only drive that receives Accept messages, or 0 for all.
 	onlyAcceptor atomic.Int32
+	// freshness is the Freshness of the senders.
+	freshness freshness.Source
 	// noLeader turns off the continuous surveys, which are slow if many keys are pending for long.
 	noLeader bool
 	// fileOperations counts the calls that would wake a sleeping disk.
@@ -183,6 +186,7 @@ func (w *world) runner(drives ...uint16) *upkeep.Runner {
 func (w *world) start(drives ...uint16) {
 	first := w.sender == nil
 	s := replicate.New(w.runner(drives...).Env, w.store.Store, w.remote, func() bool { return first && !w.noLeader })
+	s.Freshness = w.freshness
 	if s.SetLargeSize(largeSize); first {
 		w.sender = s
 	}
