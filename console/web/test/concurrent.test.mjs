@@ -1384,6 +1384,15 @@ await run({
     await announced('Copied 1 object')
     assert.equal(await read(Bucket, 'copy'), 'data')
 
+    await visit(`/objects/${Bucket}`)
+    await sendTwice(isRequest('PUT', 'tagging'))
+    await page.getByRole('checkbox', { name: 'Select original' }).check()
+    await openDialog(button('Tag 1 selected'))
+    await dialog.getByLabel('Tag key').fill('k')
+    await press('Add tag')
+    await shows('Tagged 0 objects. 1 unconfirmed.')
+    assert.equal((await callS3('GetObjectTagging', { Bucket, Key: 'original' })).TagSet.length, 1)
+
     await visit('/accounts')
     await sendTwice(isRequest('POST', 'accounts/create'))
     await openDialog(button('Create account'))
@@ -1496,6 +1505,7 @@ await run({
     const UserName = 'renewing'
     await callIAM('CreateUser', { UserName })
     await callIAM('CreateLoginProfile', { UserName, Password: 'The-first-one-1', PasswordResetRequired: true })
+    await visit('/buckets')
     await button('Sign out').click()
     await page.getByText('Password', { exact: true }).click()
     await page.getByLabel('User name', { exact: true }).fill(UserName)

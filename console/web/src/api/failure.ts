@@ -24,12 +24,14 @@ export class Failure extends Error {
     readonly requestId = '',
     /** What the failure means for the user's change. If it is set, the page may be out of date, and is reloaded. */
     readonly consequence = '',
+    /** True if the change may have taken effect nevertheless. */
+    readonly isUnconfirmed = false,
   ) {
     super(message)
   }
 
-  withConsequence(consequence: string): Failure {
-    return new Failure(this.kind, this.message, this.code, this.requestId, consequence)
+  withConsequence(consequence: string, isUnconfirmed = this.isUnconfirmed): Failure {
+    return new Failure(this.kind, this.message, this.code, this.requestId, consequence, isUnconfirmed)
   }
 }
 

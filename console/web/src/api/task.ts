@@ -3,8 +3,8 @@ import { Failure, failureOf, type Kind } from './failure'
 /** An object, version or upload that a task did not process. */
 export type Problem = { key: string; version?: string; failure: Failure }
 
-/** The progress of a task. `problems` has the first of the skipped and failed items. */
-export type Tally = { done: number; skipped: number; failed: number; problems: Problem[] }
+/** The progress of a task. An unconfirmed item may or may not have been processed. `problems` has the first of the items that are not done. */
+export type Tally = { done: number; skipped: number; failed: number; unconfirmed: number; problems: Problem[] }
 
 const maxProblems = 1000
 const concurrency = 4 // Browsers open six connections to a host, and the page needs some.
@@ -14,7 +14,7 @@ const fatalKinds: Kind[] = ['unreachable', 'expired', 'clock', 'quota']
 
 /** Tracks an operation on many objects. A failed item is recorded, and the others continue. */
 export class Task {
-  private readonly tally: Tally = { done: 0, skipped: 0, failed: 0, problems: [] }
+  private readonly tally: Tally = { done: 0, skipped: 0, failed: 0, unconfirmed: 0, problems: [] }
 
   /** After `stop` is aborted, the task starts no more items. It awaits the changes in flight, so that its counts are accurate. */
   constructor(readonly stop: AbortSignal) {}
@@ -35,7 +35,7 @@ export class Task {
   /** Records that an item has failed. It throws the failure if the task cannot continue. */
   fail(key: string, error: unknown, version?: string) {
     const failure = failureOf(error)
-    this.tally.failed++
+    this.tally[failure.isUnconfirmed ? 'unconfirmed' : 'failed']++
     this.record({ key, version, failure })
     if (fatalKinds.includes(failure.kind) || failure.code === 'NoSuchBucket') throw failure
   }

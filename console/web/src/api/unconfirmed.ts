@@ -18,7 +18,7 @@ export function changeFailure(error: unknown, consequence?: string): unknown {
 /** Returns an error that says that its change may have taken effect. */
 export function asUnconfirmed(error: unknown, consequence?: string) {
   const failure = failureOf(error)
-  return failure.withConsequence(consequence ?? (failure.consequence || t.unconfirmed))
+  return failure.withConsequence(consequence ?? (failure.consequence || t.unconfirmed), true)
 }
 
 /** Reports whether the SDK has sent a request more than once. `response` is its result or its error. */

@@ -72,7 +72,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
 
     const tally = task.snapshot()
     const remark = wasUnconfirmed.current ? t.task.repeated : undefined
-    wasUnconfirmed.current ||= isTransient(error) || (!!error && failureOf(error).consequence === t.unconfirmed)
+    wasUnconfirmed.current ||= isTransient(error) || failureOf(error).isUnconfirmed
     if (!open.current) reportClosed(summary(tally), tally, error)
     else if (error && tally.done === 0) setState({ phase: 'form', error, remark })
     else if (error || tally.problems.length > 0) setState({ phase: 'report', tally, error, canceled: signal.aborted, remark })
@@ -102,7 +102,7 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
               {summary(tally)}
               {phase === 'running' && total !== undefined && t.task.outOf(count(total))}.
               {tally.skipped > 0 && ' ' + t.task.skipped(count(tally.skipped))}
-              {tally.failed > 0 && ' ' + t.task.failed(count(tally.failed))}
+              {hasFailures(tally) && ' ' + failuresText(tally)}
               {canceled && ' ' + (phase === 'running' ? t.task.canceling : t.task.canceled)}
               {remark && ' ' + remark}
             </Text>
@@ -127,16 +127,24 @@ export function TaskDialog({ bucket, title, confirmLabel, danger, ready = true, 
   )
 }
 
+const hasFailures = (tally: Tally) => tally.failed + tally.unconfirmed > 0
+
+/** Returns the numbers of failed and unconfirmed items. */
+function failuresText({ failed, unconfirmed }: Tally): string {
+  const sentences = [failed > 0 && t.task.failed(count(failed)), unconfirmed > 0 && t.task.unconfirmed(count(unconfirmed))]
+  return sentences.filter(Boolean).join(' ')
+}
+
 /** Shows the result of a task whose dialog was closed before the task had stopped. */
 function reportClosed(summary: string, tally: Tally, error: unknown) {
   if (error) failedWith(error, `${summary}.`)
-  else if (tally.failed > 0) warn(summary, `${t.task.failed(count(tally.failed))} ${t.task.canceled}`)
+  else if (hasFailures(tally)) warn(summary, `${failuresText(tally)} ${t.task.canceled}`)
   else done(summary, t.task.canceled)
 }
 
 function TaskProgress({ tally, total }: { tally: Tally; total?: number }) {
   if (!total) return <Progress value={100} animated aria-hidden />
-  const percent = Math.floor((100 * (tally.done + tally.skipped + tally.failed)) / total)
+  const percent = Math.floor((100 * (tally.done + tally.skipped + tally.failed + tally.unconfirmed)) / total)
   return <Progress value={Math.min(100, percent)} aria-label={t.task.progress} />
 }
 
@@ -151,7 +159,7 @@ function Problems({ tally }: { tally: Tally }) {
   }
   if (byReason.size === 0) return null
 
-  const omitted = tally.skipped + tally.failed - tally.problems.length
+  const omitted = tally.skipped + tally.failed + tally.unconfirmed - tally.problems.length
   return (
     <section className="o-problems" aria-label={t.task.problems} tabIndex={0}>
       {[...byReason].map(([reason, problems]) => (

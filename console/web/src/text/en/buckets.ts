@@ -42,7 +42,7 @@ export default {
   versioningWhy: 'Lets you restore overwritten and deleted objects.',
   created_: (name: string) => `Created bucket ${name}`,
   mayLackVersioning: 'The bucket may have been created. If it is in the list, enable its versioning in its settings.',
-  createdWithoutVersioning: (name: string) => `Bucket ${name} was created, but enabling its versioning failed.`,
+  createdWithoutVersioning: (name: string) => `Bucket ${name} was created, but the server has not confirmed that its versioning is enabled.`,
   exists: (name: string) => `Bucket ${name} already exists. Choose another name.`,
   versioningDenied: 'You do not have permission to enable versioning, so the bucket was not created.',
   more: (name: string) => `Actions for ${name}`,

@@ -49,6 +49,7 @@ export default {
     outOf: (total: string) => ` of ${total}`,
     skipped: (n: string) => `${n} skipped.`,
     failed: (n: string) => `${n} failed.`,
+    unconfirmed: (n: string) => `${n} unconfirmed.`,
     canceling: 'Canceling after the requests in progress.',
     canceled: 'You canceled the operation, so it may be incomplete.',
     repeated: 'The interrupted attempt may have processed more.',

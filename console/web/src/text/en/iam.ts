@@ -73,7 +73,7 @@ export default {
   },
   withKey: 'Create an access key',
   withKeyWhy: 'An access key works with S3 clients and with this console.',
-  incompleteSetup: (name: string) => `${name} was created, but its setup is incomplete. Try again, or finish the setup on its page.`,
+  incompleteSetup: (name: string) => `${name} was created, but its setup may be incomplete. Try again, or finish the setup on its page.`,
   noMore: 'No more results',
 
   keys: 'Access keys',

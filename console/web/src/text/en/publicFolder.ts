@@ -17,5 +17,5 @@ export default {
   mayBeSaved: 'The public statement may still have been saved. Try again, or remove it from the bucket’s policy.',
   mayBeUnblocked: 'The folder’s statement was not saved, but Block Public Access may now be off for bucket policies. Try again, or check the bucket’s settings.',
   leftUnblocked: (reason: string) =>
-    `Saving the policy failed: ${reason}. Block Public Access may still be off for bucket policies. Check the bucket’s settings.`,
+    `The server has not confirmed the policy: ${reason}. Block Public Access may still be off for bucket policies. Check the bucket’s settings.`,
 }
