@@ -1402,6 +1402,49 @@ await run({
     assert.ok((await adminGet('accounts')).accounts.some((a) => a.name === 'reset'))
   },
 
+  async 'an interrupted deletion gives a role no access, and can be finished'() {
+    const RoleName = 'half-deleted'
+    const documentOf = (statement) => JSON.stringify({ Version: '2012-10-17', Statement: [statement] })
+    const trust = documentOf({ Effect: 'Allow', Action: 'sts:AssumeRole', Principal: { AWS: '123456789012' } })
+    await callIAM('CreateRole', { RoleName, AssumeRolePolicyDocument: trust })
+    for (const [PolicyName, Effect] of [['a', 'Deny'], ['b', 'Allow']]) {
+      await callIAM('PutRolePolicy', { RoleName, PolicyName, PolicyDocument: documentOf({ Effect, Action: 's3:*', Resource: '*' }) })
+    }
+    await visit(`/role/${RoleName}`)
+    let attempts = 0
+    await intercept(
+      (request) => !!request.postData()?.includes('PolicyName=b') && isAction('DeleteRolePolicy')(request),
+      (route) => (++attempts === 1 ? route.abort() : route.fallback()),
+    )
+    await openDialog(button('Delete role'))
+    await dialog.getByRole('textbox').fill(RoleName)
+    await press('Delete role')
+    await shows('Confirm it again to finish')
+    assert.deepEqual((await callIAM('ListRolePolicies', { RoleName })).PolicyNames.toSorted(), ['OstrakaDeletionInProgress', 'b'])
+
+    await press('Delete role')
+    await dialog.waitFor({ state: 'detached' })
+    await assert.rejects(callIAM('GetRole', { RoleName }), { name: 'NoSuchEntityException' })
+  },
+
+  async 'a change of tags applies to the version that was read'() {
+    const at = { Bucket: 'retagged-version', Key: 'a' }
+    await callS3('CreateBucket', { Bucket: at.Bucket })
+    await callS3('PutBucketVersioning', { Bucket: at.Bucket, VersioningConfiguration: { Status: 'Enabled' } })
+    await put(at.Bucket, at.Key, 'old')
+    await visit(`/objects/${at.Bucket}`)
+    await intercept(isRequest('PUT', 'tagging'), async (route) => {
+      await callS3('PutObject', { ...at, Body: 'new', Tagging: 'class=secret' })
+      await route.fallback()
+    })
+    await page.getByRole('checkbox', { name: 'Select a', exact: true }).check()
+    await openDialog(button('Tag 1 selected'))
+    await dialog.getByLabel('Tag key').fill('k')
+    await press('Add tag')
+    await announced('Tagged 1 object')
+    assert.deepEqual((await callS3('GetObjectTagging', at)).TagSet, [{ Key: 'class', Value: 'secret' }])
+  },
+
   async 'a policy with new tags, and the rate limit of a bucket that was created again, are not deleted'() {
     const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 's3:GetObject', Resource: '*' }] })
     const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: 'retagged', PolicyDocument })).Policy.Arn

@@ -14,7 +14,7 @@ import {
 } from '@aws-sdk/client-iam'
 import t from '#text/iam'
 import { runInOrder } from './edits'
-import { Failure, unlessDenied, unlessMissing } from './failure'
+import { Failure, failureOf, unlessDenied, unlessMissing } from './failure'
 import { groupsOf, identitiesWithPolicy, listKeys, membersOf, operations, removeFromGroup, versionsOf } from './iam'
 import type { Identity, Kind } from './identity'
 import { requirePermissions } from './permissions'
@@ -43,7 +43,20 @@ export async function readIdentity(iam: IAMClient, { kind, name }: Identity) {
     kind === 'user' ? groupsOf(iam, name) : [],
     kind === 'group' ? membersOf(iam, name) : [],
   ])
-  return { details, attached, inline, keys, groups, members }
+  return { details, attached, inline: inline.filter((policy) => kind !== 'role' || policy !== blockingPolicy), keys, groups, members }
+}
+
+/** The inline policy that denies a role everything while its other policies, which may have a Deny, are removed. */
+const blockingPolicy = 'OstrakaDeletionInProgress'
+const denyAll = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Deny', Action: '*', Resource: '*' }] })
+
+/** Stores blockingPolicy, unless the user lacks the permission or the role has no space for it. */
+async function blockRole(iam: IAMClient, name: string) {
+  try {
+    return await unlessDenied(operations.role.put(iam, name, blockingPolicy, denyAll))
+  } catch (e) {
+    if (!failureOf(e).code.startsWith('LimitExceeded')) throw e
+  }
 }
 
 /** Deletes a user, group or role with its keys, memberships and policies. */
@@ -60,12 +73,14 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
     role: () => iam.send(new DeleteRoleCommand({ RoleName: name })),
   }
   const preparation = [
+    ...(kind === 'role' && attached.length + inline.length > 1 ? [() => blockRole(iam, name)] : []),
     ...keys.map((key) => () => iam.send(new DeleteAccessKeyCommand({ UserName: name, AccessKeyId: key.AccessKeyId }))),
     ...(kind === 'user' ? [() => iam.send(new DeleteLoginProfileCommand({ UserName: name }))] : []),
     ...groups.map((group) => () => removeFromGroup(iam, name, required(group.GroupName))),
     ...members.map((user) => () => removeFromGroup(iam, required(user.UserName), name)),
     ...attached.map((policy) => () => operations[kind].detach(iam, name, required(policy.PolicyArn))),
     ...inline.map((policy) => () => operations[kind].remove(iam, name, policy)),
+    ...(kind === 'role' ? [() => operations.role.remove(iam, name, blockingPolicy)] : []),
   ]
   // If the identity is missing at the end, it may have been renamed, so the last step reports that.
   await runInOrder([...preparation.map(skipIfMissing), last[kind]], t.deletionIncomplete)

@@ -1,7 +1,7 @@
 import { GetObjectTaggingCommand, HeadObjectCommand, PutObjectTaggingCommand, type S3Client, type Tag } from '@aws-sdk/client-s3'
 import t from '#text/objects'
 import type { Location } from './copy'
-import { isTransient } from './failure'
+import { isTransient, unlessDenied } from './failure'
 import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Task } from './task'
 import { objectsIn } from './walk'
@@ -17,8 +17,13 @@ export async function readTags(s3: S3Client, { bucket, key, version }: Location)
  * set that was read earlier would erase the changes of other clients.
  */
 export async function updateTags(s3: S3Client, at: Location, change: (current: Tag[]) => Tag[]) {
-  const TagSet = change(await readTags(s3, at))
-  await s3.send(new PutObjectTaggingCommand({ Bucket: at.bucket, Key: at.key, Tagging: { TagSet } }))
+  const object = { Bucket: at.bucket, Key: at.key }
+  const { TagSet = [], VersionId } = await s3.send(new GetObjectTaggingCommand({ ...object, VersionId: at.version }))
+  const Tagging = { TagSet: change(TagSet) }
+
+  // The version ID protects the tags of a newer version, but needs the permission s3:PutObjectVersionTagging.
+  const isSaved = VersionId && (await unlessDenied(s3.send(new PutObjectTaggingCommand({ ...object, VersionId, Tagging }))))
+  if (!isSaved) await s3.send(new PutObjectTaggingCommand({ ...object, Tagging }))
 }
 
 export const withoutTag = (tags: Tag[], key: Tag['Key']) => tags.filter((tag) => tag.Key !== key)

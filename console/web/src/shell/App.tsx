@@ -15,6 +15,9 @@ import { Shell } from './Shell'
 import { SignIn } from './SignIn'
 import { reportUnseenFailures } from './unseenFailures'
 
+/** An open dialog checks its changes against the data that it has shown, so a return to the tab must not replace that data. */
+const hasNoDialog = () => !document.querySelector('.mantine-Modal-content')
+
 /** Each session has its own cache, so a user never sees the previous user's data. */
 function newQueryClient(session: Session) {
   const changeFailed = (error: unknown) => {
@@ -29,7 +32,7 @@ function newQueryClient(session: Session) {
     mutationCache: new MutationCache({ onError: changeFailed }),
     defaultOptions: {
       // The browser's online status says nothing about a server on the local network.
-      queries: { networkMode: 'always', staleTime: 5_000, retry: (n, error) => n < 2 && isTransient(error), retryDelay: (n) => 500 * 2 ** n },
+      queries: { networkMode: 'always', staleTime: 5_000, refetchOnWindowFocus: hasNoDialog, retry: (n, error) => n < 2 && isTransient(error), retryDelay: (n) => 500 * 2 ** n },
       mutations: { networkMode: 'always' },
     },
   })

@@ -118,6 +118,11 @@ export function RemoveRule({ bucket, rule, close }: { bucket: string; rule: Repl
     const status = (await admin.get('replication', { bucket })).buckets?.[0]
     return status?.rules?.filter((r) => r.id === rule.id).map(settingsOf) ?? []
   }
+  const requireDeleted = async () => {
+    const status = (await admin.get('replication', { bucket })).buckets?.[0]
+    const successor = status?.rules?.find((r) => r.destination === rule.destination && r.prefix === rule.prefix)
+    if (successor) throw new Failure('refused', t.replacedBy(successor.id)).withConsequence(t.checkRules)
+  }
   return (
     <DeleteDialog
       open
@@ -128,6 +133,7 @@ export function RemoveRule({ bucket, rule, close }: { bucket: string; rule: Repl
       shown={[settingsOf(rule)]}
       read={read}
       remove={remove}
+      requireDeleted={requireDeleted}
       deleted={() => changed(t.removed)}
     >
       {force !== undefined && <Checkbox label={t.force} checked={force} onChange={(e) => setForce(e.currentTarget.checked)} />}

@@ -72,6 +72,8 @@ export default {
   stillPending: 'Some changes may not have reached the destination. Wait until the destination is up to date, or discard the pending changes.',
   force: 'Discard the pending changes, so that they are never replicated',
   removed: 'Replication rule removed',
+  replacedBy: (id: string) => `This rule no longer exists, but the rule ${id} replicates to the same destination.`,
+  checkRules: 'Close this dialog, and check the rules.',
   notEditable: 'This rule has settings that the console cannot edit. Change it with an S3 client.',
   summary: {
     disabled: 'Disabled',
