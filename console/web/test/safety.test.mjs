@@ -548,7 +548,9 @@ await run({
     await enable()
     const isUpload = (request) => request.method() === 'PUT' && request.url().includes('/deleted')
     await page.route('**/*', (route) => (isUpload(route.request()) ? suspend(Bucket).then(() => route.abort()) : route.fallback()))
-    await Promise.all([page.waitForEvent('requestfailed', isUpload), button('Retry uploading deleted').click()])
+    // The list shows the first error for a moment longer, so only the second attempt's check proves that it has run.
+    const checkedAgain = page.waitForEvent('requestfailed', isUpload).then(() => page.waitForResponse((r) => r.url().includes('?versioning')))
+    await Promise.all([checkedAgain, button('Retry uploading deleted').click()])
     await page.unrouteAll({ behavior: 'wait' })
     await uploads.getByText('would destroy a previous version').waitFor()
 
