@@ -1410,6 +1410,18 @@ await run({
     for (const [PolicyName, Effect] of [['a', 'Deny'], ['b', 'Allow']]) {
       await callIAM('PutRolePolicy', { RoleName, PolicyName, PolicyDocument: documentOf({ Effect, Action: 's3:*', Resource: '*' }) })
     }
+
+    // A role without space for the blocking policy keeps its policies.
+    const filler = documentOf({ Sid: 'a'.repeat(9900), Effect: 'Allow', Action: 's3:GetObject', Resource: '*' })
+    await callIAM('PutRolePolicy', { RoleName, PolicyName: 'filler', PolicyDocument: filler })
+    await visit(`/role/${RoleName}`)
+    await openDialog(button('Delete role'))
+    await dialog.getByRole('textbox').fill(RoleName)
+    await press('Delete role')
+    await shows('The role cannot be suspended')
+    assert.deepEqual((await callIAM('ListRolePolicies', { RoleName })).PolicyNames.toSorted(), ['a', 'b', 'filler'])
+    await callIAM('DeleteRolePolicy', { RoleName, PolicyName: 'filler' })
+
     await visit(`/role/${RoleName}`)
     let attempts = 0
     await intercept(

@@ -50,12 +50,14 @@ export async function readIdentity(iam: IAMClient, { kind, name }: Identity) {
 const blockingPolicy = 'OstrakaDeletionInProgress'
 const denyAll = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Deny', Action: '*', Resource: '*' }] })
 
-/** Stores blockingPolicy, unless the user lacks the permission or the role has no space for it. */
+/** Stores blockingPolicy. If the user lacks the permission or the role has no space for it, the error says how to proceed. */
 async function blockRole(iam: IAMClient, name: string) {
   try {
-    return await unlessDenied(operations.role.put(iam, name, blockingPolicy, denyAll))
+    return await operations.role.put(iam, name, blockingPolicy, denyAll)
   } catch (e) {
-    if (!failureOf(e).code.startsWith('LimitExceeded')) throw e
+    const { kind, code } = failureOf(e)
+    if (kind === 'denied' || code.startsWith('LimitExceeded')) throw new Failure('refused', t.cannotBlockRole)
+    throw e
   }
 }
 

@@ -268,6 +268,9 @@ export default {
   removesPermissions: (names: string) => `The permissions that this policy grants to ${names}`,
   removesVersions: (n: number) => s(n, 'previous version'),
   isBoundary: (names: string) => `This policy is the permissions boundary of ${names}. Remove it there first. This attempt changed nothing.`,
+  cannotBlockRole:
+    'The role cannot be suspended during its deletion, because that needs iam:PutRolePolicy and space for an inline policy. ' +
+    'Remove its policies first, and those with a Deny last. This attempt changed nothing.',
   ownPermissions: (h: Identity) =>
     `Your own permissions come from ${h.kind} ${h.name}, so the deletion could stop halfway. Sign in as another administrator. This attempt changed nothing.`,
   dataIsKept: 'Buckets and objects are not deleted.',
