@@ -114,15 +114,39 @@ accounts:
 	if again := w.applyAndPrune(saved); len(again.Changes) > 0 {
 		t.Errorf("the second run changed\n%s", lines(again))
 	}
-	// These changes cannot be undone.
+	// The export does not undo these changes.
 	expected := newWorld(t)
 	expected.apply(before, Options{})
 	expected.apply(`
 buckets: {all: {versioning: enabled, mfa-delete: disabled, accelerate: suspended, object-lock: {ObjectLockEnabled: Enabled}}}
+users: {u: {disabled: true}}
 accounts: {added: {closed: true}}
 `, Options{})
 	if got, want := w.export(), expected.export(); got != want {
 		t.Errorf("the state is\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestCompleteExportKeepsRevocations(t *testing.T) {
+	const (
+		active = `
+users: {ann: {disabled: false, keys: {AKIABUILD00000000001: {secret: 'env:BUILD_SECRET', inactive: false}}}}
+accounts: {tenant: {keys: {AKIABUILD00000000002: {secret: 'env:BUILD_SECRET', inactive: false}}}}
+`
+		revocations = 3
+	)
+	w := newWorld(t)
+	w.apply(active, Options{})
+	saved := w.exportComplete()
+	before := w.export()
+	w.apply(strings.ReplaceAll(active, "false", "true"), Options{})
+	revoked := w.export()
+
+	if r := w.applyAndPrune(saved); len(r.Revoked) != revocations || w.export() != revoked {
+		t.Errorf("the export reports the revocations %q, and the state is\n%s", r.Revoked, w.export())
+	}
+	if w.apply(active, Options{}); w.export() != before {
+		t.Errorf("after an ordinary file, the state is\n%s", w.export())
 	}
 }
 

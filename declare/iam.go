@@ -278,8 +278,10 @@ func (r *run) user(p place, x *User) {
 	r.principalRateLimit(p, x.Line, h.thing, x.Name, x.RateLimit)
 	r.markIncomplete(h, r.userIncomplete)
 	r.keys(p, h.thing, &x.Name, x.Keys)
-	if x.Disabled != nil && !*x.Disabled && is.Disabled && r.Source != FromOperator && r.People.RevokedUser(is.ID).Ended() {
-		r.keepRevoked(h.thing, "the user was disabled, and stays disabled; to enable it, use the console or `ostraka admin apply`")
+	mayBeOutdated := r.Source != FromOperator || r.isComplete()
+	if x.Disabled != nil && !*x.Disabled && is.Disabled && mayBeOutdated && r.People.RevokedUser(is.ID).Ended() {
+		r.keepRevoked(h.thing, "the user was disabled, and stays disabled; to enable it, use the console, "+
+			"or `ostraka admin apply` with a file other than a complete export")
 		return
 	}
 	r.setDisabled(h, x.Disabled, is.Disabled, false)

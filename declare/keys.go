@@ -133,7 +133,7 @@ func (r *run) updateKey(o *keyOwner, k Key, is iam.AccessKey) {
 	case revoked.Deleted:
 		r.keepRevoked(o.thing, "access key "+k.ID+" was deleted, so it stays inactive"+enableAdvice(k))
 	case !k.declaresActive():
-	case r.Source == FromServerFile, r.Source == FromImport && revoked.Ended():
+	case r.Source == FromServerFile, r.isComplete(), r.Source == FromImport && revoked.Ended():
 		r.keepRevoked(o.thing, "access key "+k.ID+" was deactivated, and stays inactive"+enableAdvice(k))
 	case o.id == "" && is.Successor != "": // A root user's key cannot expire, so only its status revokes it.
 		r.keepRevoked(o.thing, "access key "+k.ID+" was rotated to "+is.Successor+", so it stays inactive")
