@@ -189,8 +189,15 @@ buckets:
 	s.adminExit(0, "backup", "--file", backup+"2")
 	s.kill()
 	fresh := start(t, 1)
-	fresh.adminExit(0, "restore", backup+"2")
+	wantText(t, fresh.adminExit(0, "restore", backup+"2"), "PAUSED")
 	newImportClient(t, fresh.addr, accessKey, secretKey).put("mirror", "later", "more")
+
+	// The restore may be a rehearsal, so the rules wait. A repeated restore does not pause them again.
+	wantText(t, fresh.adminExit(0, "paused", "list"), "mirror", "another deployment")
+	fresh.adminExit(0, "paused", "resume", "--all")
+	if out := fresh.adminExit(0, "restore", backup+"2", "--overwrite"); strings.Contains(out, "PAUSED") {
+		t.Errorf("the second restore has paused the bucket:\n%s", out)
+	}
 	fresh.adminExit(0, "replication", "wait", "mirror")
 	atSecond.wantData("copy", "later", "", "more")
 	atSecond.wantData("copy", "key", "", "data")

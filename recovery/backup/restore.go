@@ -75,7 +75,8 @@ func (r *Result) addKept(step docstore.Step, collection string) {
 func (r *Result) addKeptSettings(changes []docstore.Step, existing, saved bucket.Bucket, rename func(string) string) {
 	for _, step := range changes {
 		name := strings.TrimPrefix(step.Name, existing.Name+"/")
-		isInternal := name == bucket.ACLUpgradeDocument || name != "versioning" && bucket.DeclarationOf(name).Backup == bucket.NotRestored
+		isInternal := name == bucket.ACLUpgradeDocument || name == bucket.PausedDocument ||
+			name != "versioning" && bucket.DeclarationOf(name).Backup == bucket.NotRestored
 		hasSameRules := name == bucket.ReplicationDocument && encodedRules(existing) == rename(encodedRules(saved))
 		if isInternal || hasSameRules {
 			continue
@@ -149,7 +150,9 @@ func (b *Backup) Restore(ctx context.Context, to Target, operator Operator, o Op
 	for _, x := range b.State.Buckets() {
 		if !x.Deleting {
 			x.Config = barrier.CorrectPolicy(x.Name, x.Config)
-			if err := restoreBucket(ctx, to, withActiveRules(x), operator, rename, o, &r); err != nil {
+			x = withActiveRules(x)
+			x.Config = x.Config.With(bucket.PausedDocument, b.pauseReason(x, to.State(), rename))
+			if err := restoreBucket(ctx, to, x, operator, rename, o, &r); err != nil {
 				return r, errs.Wrap(op, err)
 			}
 		}
@@ -166,6 +169,26 @@ func withActiveRules(x bucket.Bucket) bucket.Bucket {
 	return x
 }
 
+// pausedInOtherDeployment is a reason in bucket.PausedDocument.
+const pausedInOtherDeployment = "its replication rules come from a backup of another deployment"
+
+// pauseReason returns the reason why a saved bucket is restored as paused, or nil. Only settings that
+// were never reviewed stay paused. Rules from another deployment would overwrite that deployment's
+// replicas, although it may still be running.
+func (b *Backup) pauseReason(x bucket.Bucket, to *cluster.State, rename func(string) string) []byte {
+	if x.Config.IsClosedByRestore() || x.Config.AwaitsReplicationStart() {
+		return x.Config.Document(bucket.PausedDocument)
+	}
+	rules := rename(encodedRules(x))
+	if rules == "" || b.State.ClusterID == to.ClusterID {
+		return nil
+	}
+	if existing, ok := to.Bucket(x.Name); ok && encodedRules(existing) == rules {
+		return nil // The operator may have resumed the bucket after an earlier restore.
+	}
+	return []byte(pausedInOtherDeployment)
+}
+
 func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Operator, rename func(string) string, o Options, r *Result) error {
 	documents := map[string][]byte{}
 	for name, value := range x.Config.Documents() {
@@ -173,13 +196,13 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 			documents[name] = []byte(rename(string(value)))
 		}
 	}
-	if !x.Config.IsClosedByRestore() && !x.Config.AwaitsReplicationStart() { // Only settings that were never reviewed stay paused.
-		delete(documents, bucket.PausedDocument)
-	}
 	setRestoredUndoWindow(documents, nil, x.Config)
 	is, there := to.State().Bucket(x.Name)
 	if !there {
 		r.add(docstore.Step{Action: docstore.Create, Noun: "bucket", Name: x.Name})
+		if x.Config.Paused() != "" {
+			r.add(docstore.Step{Action: docstore.Create, Noun: "bucket setting", Name: x.Name + "/" + bucket.PausedDocument})
+		}
 		if r.BucketsMade++; o.DryRun {
 			return nil
 		}

@@ -6,11 +6,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/ostraka/ostraka/admin/adminapi"
+	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
 	"github.com/ostraka/ostraka/disk"
 	"github.com/ostraka/ostraka/internal/errs"
@@ -227,7 +230,14 @@ func printRestored(w io.Writer, a *adminapi.Restored) error {
 	for _, item := range a.Skipped {
 		fmt.Fprintf(t, "SKIPPED\t%s: %s\n", describeRestoreItem(item), item.Reason)
 	}
+	if slices.ContainsFunc(a.Changes, isPause) {
+		fmt.Fprintln(t, "PAUSED\treplication and lifecycle rules of some buckets wait for your review; run `ostraka admin paused list`")
+	}
 	return t.Flush()
+}
+
+func isPause(item adminapi.RestoreItem) bool {
+	return item.Kind == "bucket setting" && strings.HasSuffix(item.Name, "/"+bucket.PausedDocument)
 }
 
 func describeRestoreItem(item adminapi.RestoreItem) string {
