@@ -271,10 +271,11 @@ fuzz: ## run every fuzz target for TIME (default 10s)
 
 LONG := go test -count=1 -timeout 12h -v
 
+# Without -p 1, Go would hold back the output of each package for hours, until the package ends.
 .PHONY: integration
 integration: build client-tools ## run the client tests at full length: 5 GiB objects, 10,000 parts, 100 kills
 	@.ci/tools rabbitmq-server
-	$(LONG) ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka -long $(CLIENTS)
+	$(LONG) -p 1 ./integration ./integration/powercut -args -ostraka $(CURDIR)/bin/ostraka -long $(CLIENTS)
 
 .PHONY: providers
 providers: build ## import from and replicate to MinIO, Garage, SeaweedFS and rclone; CLIENTS=-ceph adds Ceph
