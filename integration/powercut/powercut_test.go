@@ -93,7 +93,9 @@ func TestPowerCut(t *testing.T) {
 	if *long && !testing.Short() {
 		cuts, limit = 100, 10*time.Minute
 	}
-	out, code := build(t).cut(t, "-cuts", strconv.Itoa(cuts), "-singles", "0", "-limit", limit.String())
+	// A short run also formats the drives again.
+	fresh := min(cuts/3, 12)
+	out, code := build(t).cut(t, "-cuts", strconv.Itoa(cuts), "-singles", "0", "-fresh", strconv.Itoa(fresh), "-limit", limit.String())
 	if code != 0 {
 		t.Fatalf("exit %d\n%s", code, out)
 	}

@@ -190,9 +190,9 @@ func (r *run) newStore(ctx context.Context) error {
 		}
 		points = append(points, d.point)
 	}
-	// Remove the marker files next to the mount points, or the server would reject the reformatted
-	// drives.
-	err := os.RemoveAll(filepath.Join(r.c.dir, ".ostraka"))
+	// Remove the marker files next to the mount points and in XDG_STATE_HOME, or the server would
+	// reject the reformatted drives.
+	err := errors.Join(os.RemoveAll(filepath.Join(r.c.dir, ".ostraka")), os.RemoveAll(filepath.Join(r.c.dir, "ostraka")))
 	if err != nil {
 		return err
 	}
