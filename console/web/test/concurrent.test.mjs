@@ -182,8 +182,9 @@ async function signInAs(UserName, Action) {
   await page.waitForFunction(() => sessionStorage.getItem('ostraka-session'))
 }
 
-async function makePublic(Bucket, folder) {
+async function makePublic(Bucket, folder, afterVisit) {
   await visit(`/objects/${Bucket}`)
+  await afterVisit?.()
   await button('More actions').click()
   await openDialog(page.getByRole('menuitem', { name: 'Make a folder public' }))
   await dialog.getByRole('textbox').fill(folder)
@@ -849,6 +850,42 @@ await run({
     await assert.rejects(callIAM('GetPolicy', { PolicyArn }), { name: 'NoSuchEntityException' })
   },
 
+  async 'a policy is not reported as deleted because its version is missing, or because of a proxy'() {
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Allow', Action: 's3:GetObject', Resource: '*' }] })
+    const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: 'revised', PolicyDocument })).Policy.Arn
+    await visit(`/policy/revised?arn=${PolicyArn}`)
+    await openDialog(button('Delete policy'))
+    await dialog.getByRole('textbox').fill('revised')
+    await shows('No other resources are affected.')
+    await responses()
+
+    let revision
+    const revise = async () => {
+      await callIAM('CreatePolicyVersion', { PolicyArn, PolicyDocument, SetAsDefault: true })
+      await callIAM('DeletePolicyVersion', { PolicyArn, VersionId: 'v1' })
+    }
+    await intercept(isAction('GetPolicyVersion'), (route) => (revision ??= revise()).then(() => route.fallback()))
+    await press('Delete policy')
+    await shows('Another client has changed this while you')
+
+    const notRouted = { status: 404, contentType: 'text/plain', body: '404 page not found', headers: { 'access-control-allow-origin': '*' } }
+    await intercept(() => true, (route) => route.fulfill(notRouted))
+    await press('Delete policy')
+    await shows('A proxy responded with HTTP status 404')
+    await callIAM('GetPolicy', { PolicyArn })
+  },
+
+  async 'a failed attempt to make a folder public keeps the blocks of another client'() {
+    const Bucket = 'blocked-meanwhile'
+    const all = { BlockPublicAcls: true, IgnorePublicAcls: true, BlockPublicPolicy: true, RestrictPublicBuckets: true }
+    const setBlock = (PublicAccessBlockConfiguration) => callS3('PutPublicAccessBlock', { Bucket, PublicAccessBlockConfiguration })
+    await callS3('CreateBucket', { Bucket })
+    await setBlock({ ...all, RestrictPublicBuckets: false })
+    await makePublic(Bucket, 'folder', () => intercept(isRequest('PUT', '?policy'), (route) => setBlock(all).then(() => route.fallback())))
+    await shows('BlockPublicPolicy')
+    assert.deepEqual((await callS3('GetPublicAccessBlock', { Bucket })).PublicAccessBlockConfiguration, all)
+  },
+
   async 'a provider is deleted even if another one disappears at the same time'() {
     const host = new URL(other.s3).host
     const create = async (name) => {
@@ -1431,7 +1468,7 @@ await run({
     await openDialog(button('Delete role'))
     await dialog.getByRole('textbox').fill(RoleName)
     await press('Delete role')
-    await shows('Confirm it again to finish')
+    await shows('OstrakaDeletionInProgress may deny the role all access')
     assert.deepEqual((await callIAM('ListRolePolicies', { RoleName })).PolicyNames.toSorted(), ['OstrakaDeletionInProgress', 'b'])
 
     await press('Delete role')

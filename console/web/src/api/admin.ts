@@ -147,6 +147,7 @@ export async function signedFetch(keys: () => Promise<Keys>, method: string, pat
   } catch {
     // A proxy may return its own error format.
   }
+  if (answer.status === 404 && !errorBody.message) throw new Failure('refused', common.failed.notRouted)
   throw new Failure(kinds[answer.status] ?? (answer.status >= 500 ? 'unavailable' : 'refused'), errorBody.message ?? `${answer.status} ${answer.statusText}`, errorBody.kind)
 }
 

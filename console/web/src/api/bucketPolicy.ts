@@ -103,9 +103,15 @@ export async function makeFolderPublic(session: Session, Bucket: string, prefix:
   try {
     await putPolicy()
   } catch (error) {
-    // Another client may have changed the other two settings during the request.
-    const { BlockPublicPolicy, RestrictPublicBuckets } = block
-    const restoreBlock = async () => putBlock({ ...(await readBlock(s3, Bucket)), BlockPublicPolicy, RestrictPublicBuckets })
+    // Another client may have turned settings on during the request, so none is turned off.
+    const restoreBlock = async () => {
+      const current = await readBlock(s3, Bucket)
+      await putBlock({
+        ...current,
+        BlockPublicPolicy: block.BlockPublicPolicy || current.BlockPublicPolicy,
+        RestrictPublicBuckets: block.RestrictPublicBuckets || current.RestrictPublicBuckets,
+      })
+    }
     await restoreBlock().catch(() => {
       const { message, consequence } = failureOf(error)
       throw new Failure('refused', t.leftUnblocked(message)).withConsequence(consequence && t.mayBeSaved)

@@ -41,11 +41,25 @@ const expired = ['ExpiredToken', 'ExpiredTokenException', 'RequestExpired']
 /** Matches the SDK's messages for a response that has no error document. */
 const sdkPlaceholder = /^Unknown(Error)?$|Deserialization error/
 
+type ClientError = {
+  name?: string
+  message?: string
+  Code?: string
+  code?: string
+  $metadata?: { httpStatusCode?: number; requestId?: string }
+  $response?: { headers: Record<string, string | undefined> }
+}
+
+/** Reports whether an error response of the SDK is not the server's. The server's errors are XML, or have no type for HEAD. */
+const isFromProxy = (response: ClientError['$response']) => response?.headers['content-type']?.includes('xml') === false
+
 /** Converts an error from the SDK, the admin client or the browser to a Failure. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error
-  const e = error as { name?: string; message?: string; Code?: string; code?: string; $metadata?: { httpStatusCode?: number; requestId?: string } }
+  const e = error as ClientError | undefined
   const status = e?.$metadata?.httpStatusCode
+  if (status === 404 && isFromProxy(e?.$response)) return new Failure('refused', t.failed.notRouted)
+
   let code = e?.Code ?? e?.code ?? e?.name ?? ''
   let message = e?.message || code
   if (status !== undefined && sdkPlaceholder.test(message)) {

@@ -74,8 +74,9 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
     group: () => iam.send(new DeleteGroupCommand({ GroupName: name })),
     role: () => iam.send(new DeleteRoleCommand({ RoleName: name })),
   }
+  const needsBlock = kind === 'role' && attached.length + inline.length > 1
   const preparation = [
-    ...(kind === 'role' && attached.length + inline.length > 1 ? [() => blockRole(iam, name)] : []),
+    ...(needsBlock ? [() => blockRole(iam, name)] : []),
     ...keys.map((key) => () => iam.send(new DeleteAccessKeyCommand({ UserName: name, AccessKeyId: key.AccessKeyId }))),
     ...(kind === 'user' ? [() => iam.send(new DeleteLoginProfileCommand({ UserName: name }))] : []),
     ...groups.map((group) => () => removeFromGroup(iam, name, required(group.GroupName))),
@@ -84,8 +85,9 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
     ...inline.map((policy) => () => operations[kind].remove(iam, name, policy)),
     ...(kind === 'role' ? [() => operations.role.remove(iam, name, blockingPolicy)] : []),
   ]
+  const consequence = needsBlock ? `${t.deletionIncomplete} ${t.roleIsBlocked(blockingPolicy)}` : t.deletionIncomplete
   // If the identity is missing at the end, it may have been renamed, so the last step reports that.
-  await runInOrder([...preparation.map(skipIfMissing), last[kind]], t.deletionIncomplete)
+  await runInOrder([...preparation.map(skipIfMissing), last[kind]], consequence)
 }
 
 /** Detaches a managed policy from all identities, and deletes it with its versions. */

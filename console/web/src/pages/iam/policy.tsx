@@ -3,8 +3,8 @@ import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyComman
 import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useState } from 'react'
 import t from '#text/iam'
-import { requireUnchanged, runInOrder } from '../../api/edits'
-import { failureOf } from '../../api/failure'
+import { ConcurrentChange, requireUnchanged, runInOrder } from '../../api/edits'
+import { failureOf, unlessMissing } from '../../api/failure'
 import { decodeDocument, identitiesWithPolicy, PageIAM, useIAM, useIAMFor, versionsOf } from '../../api/iam'
 import { deletePolicy, deletePolicyActions } from '../../api/iamDeletion'
 import { usePermissions } from '../../api/permissions'
@@ -37,8 +37,9 @@ export default function PolicyPage() {
 /** Returns a managed policy with the text of its default version. */
 async function readPolicy(iam: IAMClient, PolicyArn: string) {
   const policy = required((await iam.send(new GetPolicyCommand({ PolicyArn }))).Policy)
-  const version = required((await iam.send(new GetPolicyVersionCommand({ PolicyArn, VersionId: policy.DefaultVersionId }))).PolicyVersion)
-  return { ...policy, text: formatDocument(decodeDocument(version.Document)) }
+  const response = await unlessMissing(iam.send(new GetPolicyVersionCommand({ PolicyArn, VersionId: policy.DefaultVersionId })))
+  if (!response) throw new ConcurrentChange() // A missing version does not mean that the policy is missing.
+  return { ...policy, text: formatDocument(decodeDocument(required(response.PolicyVersion).Document)) }
 }
 
 function PolicyView({ name, arn }: { name: string; arn: string }) {
