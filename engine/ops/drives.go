@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/ostraka/ostraka/admin"
 	"github.com/ostraka/ostraka/admin/adminapi"
@@ -175,7 +177,11 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 				drives = append(drives, machine.DiskOf(p.Path))
 			}
 		}
-		return machine.MissingMountWarning(machine.DiskOf(path), drives), nil
+		doubt = machine.MissingMountWarning(machine.DiskOf(path), drives)
+		if doubt == "" && errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS), unix.EACCES) {
+			return "", errs.E(op, errs.Invalid, "the server may not write to "+path+": make the server's user its owner")
+		}
+		return doubt, nil
 	case disk.Missing:
 		return "", errs.E(op, errs.Invalid, machine.DiskOf(path)+" does not exist: mount the new disk there, or create the directory")
 	case disk.Occupied:
