@@ -209,21 +209,31 @@ func (f *Follower) Job(j *adminapi.Job, more int) {
 	if more > 0 {
 		text += fmt.Sprintf("  (+%d)", more)
 	}
-	f.Line(text, jobName(j)+j.State+j.Phase)
+	subject := jobName(j) + j.State + j.Phase
+	if j.State == "waiting" {
+		subject += j.LastError
+		f.explainWait(subject, j.LastError)
+	}
+	f.Line(text, subject)
 }
 
 // Progress shows work that is not a healing job. part is its progress from 0 to 1, and problem is why
 // it cannot finish, if it cannot.
 func (f *Follower) Progress(name string, part float64, figures, problem string) {
 	figures = fmt.Sprintf("%.1f%%, %s", 100*min(part, 0.999), figures)
-	if problem != "" && f.said != name+problem && !f.AsJSON { // It gets its own line, which is never truncated.
-		f.End()
-		fmt.Fprintln(f.Process.Stdout, "waiting:", OneLine(problem))
-	}
+	f.explainWait(name+problem, problem)
 	if f.Width > 0 {
 		f.Line(Bar(name, part, figures, f.Width), name+problem)
 	} else {
 		f.Line(name+": "+figures, name+problem)
+	}
+}
+
+// explainWait prints a problem once for each subject. It gets its own line, which is never truncated.
+func (f *Follower) explainWait(subject, problem string) {
+	if problem != "" && f.said != subject && !f.AsJSON {
+		f.End()
+		fmt.Fprintln(f.Process.Stdout, "waiting:", OneLine(problem))
 	}
 }
 

@@ -85,7 +85,12 @@ func followHealing(ctx context.Context, f *cli.Follower, check *begun) error {
 		case working:
 			f.Line(cli.OneLine(cli.Health(h.State, h.Why)), "working")
 		}
-		hopeless := h.Blocked + max(len(h.Lost), h.LostCount)
+		hopeless := max(len(h.Lost), h.LostCount)
+		// A repair that has waited for a drive counts as blocked until its next attempt.
+		allOnline := drives.Redundancy.Members > 0 && drives.Redundancy.Here == drives.Redundancy.Members
+		if !allOnline || f.CatchUp || time.Since(idleSince) >= f.RetryTimeout {
+			hopeless += h.Blocked
+		}
 		if h.MoreLost {
 			hopeless = h.Backlog
 		}

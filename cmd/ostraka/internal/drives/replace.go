@@ -167,7 +167,7 @@ func replaceOnce(cmd *cobra.Command, p cli.Process, e *cli.Endpoint, q adminapi.
 	}
 	if a.Refused != "" && !q.Force {
 		return false, errs.E("admin", errs.Precondition,
-			"rejected because "+a.Refused+"; wait for healing, bring offline drives back, or use --force as a last resort")
+			"rejected because "+a.Refused+"; mount missing disks, bring offline drives back, wait for healing, or use --force as a last resort")
 	}
 	if q.DryRun {
 		return false, nil
