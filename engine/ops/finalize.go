@@ -24,9 +24,9 @@ type Finalizer struct {
 func (f Finalizer) Finalization() adminapi.Finalization {
 	at := f.Control.State().Version
 	if at >= cluster.Version {
-		return adminapi.Finalization{Finalized: true}
+		return adminapi.Finalization{Finalized: true, ClusterVersion: at}
 	}
-	return adminapi.Finalization{Waiting: upgrade.Pending(at), Older: f.OlderMembers()}
+	return adminapi.Finalization{ClusterVersion: at, Waiting: upgrade.Pending(at), Older: f.OlderMembers()}
 }
 
 // Finalize implements admin.Finalizer.

@@ -573,6 +573,30 @@ func TestWatchingExitsWithCode1IfRepairsRemain(t *testing.T) {
 	}
 }
 
+func TestWatchingExplainsWaitsAndAwaitsRetries(t *testing.T) {
+	const reason = "the integrity check cannot run while a drive is offline"
+	waiting := adminapi.HealStatus{State: "degraded", Jobs: []adminapi.Job{{Kind: "check", State: "waiting", LastError: reason}}}
+	blocked := adminapi.HealStatus{State: "degraded", Backlog: 3, Blocked: 3}
+	h := httptest.NewServer(&scripted{next: map[string][]any{
+		"drives": {adminapi.DriveList{Redundancy: adminapi.Redundancy{Members: 4, Here: 4}}},
+		"heal":   {waiting, waiting, blocked, adminapi.HealStatus{State: "healthy"}},
+	}})
+	defer h.Close()
+	code, out, stderr := adminAt(t, h.URL, cli.Process{}, "heal", "status", "--watch")
+	if code != 0 || strings.Count(out, reason) != 1 {
+		t.Errorf("code %d, %q, %q; want success, and the reason once", code, out, stderr)
+	}
+}
+
+func TestFinalizingAnOlderServerSaysSo(t *testing.T) {
+	h := httptest.NewServer(&scripted{next: map[string][]any{"cluster/finalize": {adminapi.Finalization{Finalized: true}}}})
+	defer h.Close()
+	code, out, stderr := adminAt(t, h.URL, cli.Process{}, "cluster", "finalize")
+	if code != 0 || !strings.Contains(out, "only its own release") {
+		t.Errorf("code %d, %q, %q", code, out, stderr)
+	}
+}
+
 func TestStartedCheckIsReportedAndFollowed(t *testing.T) {
 	at := func(n int64) *time.Time { x := time.Unix(n, 0); return &x }
 	former := adminapi.Job{Kind: "check", State: "done", Begun: at(100), Ended: at(110)}

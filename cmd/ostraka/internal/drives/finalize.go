@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
 func finalizeCommand(p cli.Process, e *cli.Endpoint) *cobra.Command {
@@ -28,12 +29,19 @@ command, unless the cluster has already seen that node run this version.`,
 		Example: "  ostraka admin cluster finalize",
 		Args:    cli.Exactly(0, "finalize takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/finalize", Body: struct{}{}}, asJSON, func(w io.Writer, _ *adminapi.Finalization) error {
-				_, err := fmt.Fprintln(w, "the upgrade is finalized: older versions of Ostraka can no longer read this deployment's data")
-				return err
-			})
+			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/finalize", Body: struct{}{}}, asJSON, printFinalized)
 		},
 	}, &asJSON)
+}
+
+func printFinalized(w io.Writer, f *adminapi.Finalization) error {
+	text := "the upgrade is finalized: older versions of Ostraka can no longer read this deployment's data"
+	if f.ClusterVersion < upgrade.Version {
+		text = "the server is older than this command, and has finalized only its own release; " +
+			"to finalize this release, upgrade all servers, and repeat the command"
+	}
+	_, err := fmt.Fprintln(w, text)
+	return err
 }
 
 // PrintUnfinalized lists the features that require finalization, and the nodes that prevent it.

@@ -580,6 +580,7 @@ export type Failure = {
 }
 
 export type Finalization = {
+  cluster_version?: number
   finalized: boolean
   older?: string[]
   waiting?: string[]
