@@ -148,6 +148,7 @@ async function forward(route) {
   const { host, pathname, search } = new URL(route.request().url())
   const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...route.request().headers(), host } })
   assert.ok(response.ok(), await response.text())
+  return response
 }
 
 /** Lets the server process the first matching request, but responds with SlowDown. `handleLater` responds to the later ones. */
@@ -884,6 +885,37 @@ await run({
     await makePublic(Bucket, 'folder', () => intercept(isRequest('PUT', '?policy'), (route) => setBlock(all).then(() => route.fallback())))
     await shows('BlockPublicPolicy')
     assert.deepEqual((await callS3('GetPublicAccessBlock', { Bucket })).PublicAccessBlockConfiguration, all)
+  },
+
+  async 'a task with several steps keeps the restrictions that another client adds between them'() {
+    const Bucket = 'restricted-meanwhile'
+    await callS3('CreateBucket', { Bucket })
+    const afterResponse = (matches, change) =>
+      intercept(matches, async (route) => {
+        const response = await forward(route)
+        await change()
+        await route.fulfill({ response })
+      })
+
+    const deny = { Effect: 'Deny', Principal: '*', Action: 's3:GetObject', Resource: `arn:aws:s3:::${Bucket}/folder/secret` }
+    const addDeny = () => callS3('PutBucketPolicy', { Bucket, Policy: JSON.stringify({ Version: '2012-10-17', Statement: [deny] }) })
+    await makePublic(Bucket, 'folder', () => afterResponse(isRequest('PUT', '?publicAccessBlock'), addDeny))
+    await announced(`Allowed public downloads from ${Bucket}/folder/`)
+    assert.deepEqual(JSON.parse((await callS3('GetBucketPolicy', { Bucket })).Policy).Statement[0], deny)
+
+    const ObjectLockConfiguration = { ObjectLockEnabled: 'Enabled', Rule: { DefaultRetention: { Mode: 'COMPLIANCE', Days: 1 } } }
+    await visit(`/objects/${Bucket}`)
+    await afterResponse(isRequest('PUT', '?versioning'), async () => {
+      await callS3('PutObjectLockConfiguration', { Bucket, ObjectLockConfiguration })
+      await signed('POST', '/-/admin/v1/undo-windows/set', {}, JSON.stringify({ bucket: Bucket, days: 90 }))
+    })
+    await button('More actions').click()
+    await openDialog(page.getByRole('menuitem', { name: 'Protect against ransomware' }))
+    await press('Protect bucket')
+    await shows('strict undo window of 90 days')
+    assert.deepEqual((await callS3('GetObjectLockConfiguration', { Bucket })).ObjectLockConfiguration, ObjectLockConfiguration)
+    const { days, pending } = (await adminGet('undo-windows')).windows.find((w) => w.bucket === Bucket)
+    assert.deepEqual([days, pending], [90, undefined])
   },
 
   async 'a provider is deleted even if another one disappears at the same time'() {

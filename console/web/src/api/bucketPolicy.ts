@@ -87,15 +87,18 @@ export async function makeFolderPublic(session: Session, Bucket: string, prefix:
   const { s3 } = session
   requireUnchanged(shown, await planPublicFolder(session, Bucket))
 
-  const { policy, block } = shown
+  const { block } = shown
   const grant: Statement = { Effect: 'Allow', Principal: '*', Action: 's3:GetObject', Resource: `${arn(Bucket)}/${keysUnder(prefix)}` }
-  const others = list(policy?.Statement).filter((s) => !same(s, grant))
-  // Raising the version changes no statement, because the server rejects `${…}` in a policy with an older one.
-  const Policy = JSON.stringify({ ...policy, Version: '2012-10-17', Statement: [...others, grant] })
-  const putPolicy = () => s3.send(new PutBucketPolicyCommand({ Bucket, Policy }))
+  const putPolicy = async () => {
+    const policy = await readPolicy(s3, Bucket) // Another client may have added a Deny during the earlier steps.
+    const others = list(policy?.Statement).filter((s) => !same(s, grant))
+    // Raising the version changes no statement, because the server rejects `${…}` in a policy with an older one.
+    const Policy = JSON.stringify({ ...policy, Version: '2012-10-17', Statement: [...others, grant] })
+    await s3.send(new PutBucketPolicyCommand({ Bucket, Policy }))
+  }
   const putBlock = (next: PublicAccessBlockConfiguration) =>
     s3.send(new PutPublicAccessBlockCommand({ Bucket, PublicAccessBlockConfiguration: next }))
-  if (!blocksPolicies(block)) return void (await putPolicy())
+  if (!blocksPolicies(block)) return putPolicy()
 
   await putBlock({ ...block, BlockPublicPolicy: false, RestrictPublicBuckets: false }).catch((error: unknown) => {
     throw changeFailure(error, t.mayBeUnblocked)

@@ -47,23 +47,34 @@ function requireSeenRules(shown: Protection, current: LifecycleRule[]) {
   if (!affected.every((rule) => shown.rules.some((other) => same(other, rule)))) throw new Failure('refused', t.newHistory)
 }
 
+async function isLocked({ s3 }: Session, Bucket: string): Promise<boolean> {
+  const lock = await orNone(s3.send(new GetObjectLockConfigurationCommand({ Bucket })), 'ObjectLockConfigurationNotFoundError', undefined)
+  return lock?.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled'
+}
+
+/** Returns a bucket's undo window, and throws if the server would reject a strict one. */
+async function checkWindow({ admin }: Session, bucket: string): Promise<UndoWindow | undefined> {
+  const { windows } = await admin.post('undo-windows/set', { bucket, days: defaultUndoDays, strict: true, dry_run: true })
+  return windows?.find((w) => w.bucket === bucket)
+}
+
 /** Reads the state of a bucket, and throws if the server would reject a step. It changes nothing. */
 export async function checkProtection(session: Session, bucket: string): Promise<Protection> {
   const { s3, admin } = session
   await requirePermissions(admin, ['s3:PutBucketVersioning', 's3:PutBucketObjectLockConfiguration', 's3:PutLifecycleConfiguration'], arn(bucket))
-  const [versioning, lock, lifecycle, usable, { windows }] = await Promise.all([
+  const [versioning, locked, lifecycle, usable, window] = await Promise.all([
     s3.send(new GetBucketVersioningCommand({ Bucket: bucket })),
-    orNone(s3.send(new GetObjectLockConfigurationCommand({ Bucket: bucket })), 'ObjectLockConfigurationNotFoundError', undefined),
+    isLocked(session, bucket),
     readStoredLifecycle(s3, bucket),
     admin.get('buckets/mine'),
-    admin.post('undo-windows/set', { bucket, days: defaultUndoDays, strict: true, dry_run: true }),
+    checkWindow(session, bucket),
   ])
   if (usable.buckets?.some((b) => b.bucket === bucket && b.read_only)) throw new Failure('refused', t.importing)
 
   const state: Protection = {
     versioned: versioning.Status === 'Enabled',
-    locked: lock?.ObjectLockConfiguration?.ObjectLockEnabled === 'Enabled',
-    window: windows?.find((w) => w.bucket === bucket),
+    locked,
+    window,
     mirrors: versioning.Status ? [] : await checkMirrors(session, bucket),
     rules: lifecycle.rules,
   }
@@ -97,8 +108,11 @@ export function stepsFor({ versioned, mirrors, locked, window }: Protection, { d
   return steps
 }
 
-/** Checks the bucket again, runs the remaining steps, and returns the server's advice. `shown` is the state that the user has seen. */
-export async function protect(session: Session, bucket: string, shown: Protection, choices: Choices): Promise<string[]> {
+/**
+ * Checks the bucket again, runs the remaining steps, and returns the window's length and the server's advice.
+ * `shown` is the state that the user has seen.
+ */
+export async function protect(session: Session, bucket: string, shown: Protection, choices: Choices) {
   const { s3, admin } = session
   const state = await checkProtection(session, bucket)
   const hasUnseenHistory = state.history && state.history !== shown.history
@@ -107,20 +121,25 @@ export async function protect(session: Session, bucket: string, shown: Protectio
   const replacedBySteps = ({ mirrors, window }: Protection) => [mirrors, window?.days, window?.pending]
   requireUnchanged(replacedBySteps(shown), replacedBySteps(state))
 
+  let days = state.window?.days ?? 0
   let advice: string[] = []
+  // The earlier steps can take long, so each step reads the setting that it would replace.
   const actions: Record<Step, () => Promise<unknown>> = {
     versioning: () => s3.send(new PutBucketVersioningCommand({ Bucket: bucket, VersioningConfiguration: { Status: 'Enabled' } })),
     // The server completes this request even if the browser is closed, so the bucket cannot lose its rules.
     mirror: () => admin.post('replication/enable-versioning', { bucket }),
-    lock: () => s3.send(new PutObjectLockConfigurationCommand({ Bucket: bucket, ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled' } })),
+    lock: async () => {
+      if (await isLocked(session, bucket)) return
+      await s3.send(new PutObjectLockConfigurationCommand({ Bucket: bucket, ObjectLockConfiguration: { ObjectLockEnabled: 'Enabled' } }))
+    },
     window: async () => {
-      const days = Math.max(choices.days, state.window?.days ?? 0)
+      days = Math.max(choices.days, (await checkWindow(session, bucket))?.days ?? 0)
       advice = (await admin.post('undo-windows/set', { bucket, days, strict: true })).advice ?? []
     },
     cleanUp: () => addCleanUpRule(session, bucket, shown),
   }
   for (const step of stepsFor(state, choices)) await actions[step]()
-  return advice
+  return { days, advice }
 }
 
 function isCleanUpRule(rule: LifecycleRule) {
@@ -134,7 +153,7 @@ function isCleanUpRule(rule: LifecycleRule) {
 async function addCleanUpRule({ s3 }: Session, bucket: string, shown: Protection) {
   const { rules, smallest } = await readStoredLifecycle(s3, bucket)
   if (rules.some(isCleanUpRule)) return // An earlier attempt has added it.
-  requireSeenRules(shown, rules) // The earlier steps can take long.
+  requireSeenRules(shown, rules)
 
   let ID = 'cleanup'
   for (let n = 2; rules.some((r) => r.ID === ID); n++) ID = `cleanup-${n}`

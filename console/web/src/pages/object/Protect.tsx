@@ -55,7 +55,7 @@ export function Protect({ bucket, close }: Props) {
       for (const key of ['buckets', 'settings', 'versioning', 'replication']) void queries.invalidateQueries({ queryKey: [key] })
     },
   })
-  if (run.isSuccess) return <Result bucket={bucket} days={days} advice={run.data} close={close} />
+  if (run.isSuccess) return <Result bucket={bucket} {...run.data} close={close} />
 
   const frame = { title: t.title(bucket), close, size: 'lg', confirmLabel: t.confirm }
   return (
