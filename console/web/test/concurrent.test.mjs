@@ -869,7 +869,7 @@ await run({
     await press('Delete policy')
     await shows('Another client has changed this while you')
 
-    const notRouted = { status: 404, contentType: 'text/plain', body: '404 page not found', headers: { 'access-control-allow-origin': '*' } }
+    const notRouted = { status: 404, headers: { 'access-control-allow-origin': '*' } }
     await intercept(() => true, (route) => route.fulfill(notRouted))
     await press('Delete policy')
     await shows('A proxy responded with HTTP status 404')

@@ -50,15 +50,15 @@ type ClientError = {
   $response?: { headers: Record<string, string | undefined> }
 }
 
-/** Reports whether an error response of the SDK is not the server's. The server's errors are XML, or have no type for HEAD. */
-const isFromProxy = (response: ClientError['$response']) => response?.headers['content-type']?.includes('xml') === false
+/** Reports whether an error of the SDK has a response that is not the server's. The server's errors are XML, or have a request ID. */
+const isFromProxy = ({ $response, $metadata }: ClientError = {}) => !!$response && !$metadata?.requestId && !$response.headers['content-type']?.includes('xml')
 
 /** Converts an error from the SDK, the admin client or the browser to a Failure. */
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error
   const e = error as ClientError | undefined
   const status = e?.$metadata?.httpStatusCode
-  if (status === 404 && isFromProxy(e?.$response)) return new Failure('refused', t.failed.notRouted)
+  if (status === 404 && isFromProxy(e)) return new Failure('refused', t.failed.notRouted)
 
   let code = e?.Code ?? e?.code ?? e?.name ?? ''
   let message = e?.message || code

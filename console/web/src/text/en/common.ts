@@ -96,7 +96,7 @@ export default {
       404: 'The object or bucket does not exist.',
       412: 'The object has changed. Refresh the page, and try again.',
     } as Partial<Record<number, string>>,
-    notRouted: 'The request did not reach the server. A proxy responded with HTTP status 404.',
+    notRouted: 'A proxy responded with HTTP status 404. Check that it forwards requests to the server, and keeps the header x-amz-request-id.',
     status: (status: number) => `The server responded with HTTP status ${status}.`,
     request: (id: string) => `Request ID: ${id}`,
   },
