@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"slices"
 	"strings"
@@ -179,6 +181,8 @@ func (h *Handler) matchReplacements(ctx context.Context, q *adminapi.ReplaceRequ
 	_, pathErr := h.Operator.CheckNew(ctx, q.Path)
 	newDriveIsMissing := pathErr == nil
 	switch {
+	case errors.Is(pathErr, fs.ErrPermission):
+		return 0, nil, pathErr
 	case newDriveIsMissing && q.Old == 0:
 		return atPath.New, nil, nil
 	case newDriveIsMissing:

@@ -178,8 +178,9 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 			}
 		}
 		doubt = machine.MissingMountWarning(machine.DiskOf(path), drives)
-		if doubt == "" && errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS), unix.EACCES) {
-			return "", errs.E(op, errs.Invalid, "the server may not write to "+path+": make the server's user its owner")
+		if doubt == "" && isWriteProtected(path) {
+			message := "the server may not write to " + path + ": mount it for writing, and make the server's user its owner"
+			return "", &errs.Error{Op: op, Kind: errs.Invalid, Msg: message, Err: os.ErrPermission}
 		}
 		return doubt, nil
 	case disk.Missing:
@@ -191,6 +192,11 @@ func (o *Drives) CheckNew(ctx context.Context, path string) (doubt string, err e
 			"mount another disk there or move the files elsewhere, and keep them until the rebuild is verified")
 	}
 	return "", &errs.Error{Op: op, Kind: errs.Drive, Msg: path + " cannot be used", Err: in.Err}
+}
+
+func isWriteProtected(path string) bool {
+	err := unix.Faccessat(unix.AT_FDCWD, path, unix.W_OK, unix.AT_EACCESS)
+	return errors.Is(err, os.ErrPermission) || errors.Is(err, unix.EROFS)
 }
 
 // driveVanished reports whether the drive at path is still in service although it has disappeared

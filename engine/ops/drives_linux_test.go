@@ -34,7 +34,7 @@ func TestNewDrivePathMustBeWritable(t *testing.T) {
 		_, err := o.CheckNew(t.Context(), path)
 		result <- err
 	}()
-	if err := <-result; !strings.Contains(errs.Public(err), "may not write") {
+	if err := <-result; !errors.Is(err, os.ErrPermission) || !strings.Contains(errs.Public(err), "may not write") {
 		t.Errorf("got %v, want a rejection", err)
 	}
 }
