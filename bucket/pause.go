@@ -1,11 +1,22 @@
 package bucket
 
+import "strings"
+
 // PausedDocument is the name of the document that stops a bucket's replication and lifecycle rules until
 // the operator resumes them. Changes are still marked for replication. Its value is the reason.
 const PausedDocument = "paused"
 
 // Paused returns the reason why replication and lifecycle rules are paused, or "" if they are not.
 func (c *Config) Paused() string { return string(c.Document(PausedDocument)) }
+
+// PausedInOtherDeployment is the reason in PausedDocument for a bucket that was restored from another
+// deployment's backup. It is stored, so it must not change.
+const PausedInOtherDeployment = "its replication rules come from a backup of another deployment"
+
+// HasUnstartedRules reports whether the operator has yet to allow contact with the bucket's destinations.
+func (c *Config) HasUnstartedRules() bool {
+	return c.AwaitsReplicationStart() || strings.Contains(c.Paused(), PausedInOtherDeployment)
+}
 
 // ClosedByRestore is the value of ClosedDocument in a bucket whose access settings may be outdated after
 // a restore of the control plane.

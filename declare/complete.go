@@ -22,7 +22,7 @@ import (
 const completeField = "complete-as-of"
 
 // completeComment is the header of a complete export.
-const completeComment = `Exported by ostraka admin export --complete. To undo all later changes, apply this file with
+const completeComment = `Exported by ostraka admin export --complete. To undo later changes, apply this file with
 ostraka admin apply --prune. It contains no secrets or passwords. To create an access key that no
 longer exists, set the environment variable that the key refers to.`
 

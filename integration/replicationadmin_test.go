@@ -194,6 +194,9 @@ buckets:
 
 	// The restore may be a rehearsal, so the rules wait. A repeated restore does not pause them again.
 	wantText(t, fresh.adminExit(0, "paused", "list"), "mirror", "another deployment")
+	if out, _, _ := fresh.ostraka("doctor"); !strings.Contains(out, "rehearsal") || strings.Contains(out, "DELIVERY_FAILING") {
+		t.Errorf("the doctor misreports the pause:\n%s", out)
+	}
 	fresh.adminExit(0, "paused", "resume", "--all")
 	if out := fresh.adminExit(0, "restore", backup+"2", "--overwrite"); strings.Contains(out, "PAUSED") {
 		t.Errorf("the second restore has paused the bucket:\n%s", out)
@@ -255,6 +258,7 @@ users:
 	s.adminExit(0, "backup", "--file", backup)
 	other.adminExit(0, "remote", "set", "dr", s.url(), "--credentials-file", credentials)
 	other.adminExit(3, "restore", backup)
+	other.adminExit(0, "paused", "resume", "--all")
 	wantText(t, other.adminExit(0, "replication", "status", "scratch"), "not allowed to replicate")
 
 	// Only operators see the remote's address.

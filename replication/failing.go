@@ -12,7 +12,7 @@ import (
 // reading a drive. Each node has the errors of its own transfers, and the leader also has the surveys.
 func (s *Service) failingTargets(ctx context.Context) (list []adminapi.FailingTarget) {
 	for _, b := range object.NewReplicator(s.env.Engine.Objects).Buckets() {
-		if b.Config.AwaitsReplicationStart() { // Nothing has been tried yet, and the pause has its own finding.
+		if b.Config.HasUnstartedRules() { // Nothing has been tried yet, and the pause has its own finding.
 			continue
 		}
 		rules, surveys := b.Config.Replication(), s.sender.StatusesOf(b)

@@ -159,7 +159,7 @@ func (d *diagnosis) checkAftermath() {
 	case d.Paused.Count > 0:
 		d.add(Finding{Code: BucketsPaused, Severity: Warning, Details: d.Paused.Names, Summary: "Replication and " + paused},
 			finish(d.copyBack(listLost()), irreversible(admin("paused", "list"),
-				admin("paused", "resume", "--all").saying(resuming)))...)
+				admin("paused", "resume", "--all").saying(resuming+" Skip this if you have restored a backup as a rehearsal.")))...)
 	}
 	for _, id := range d.HeldLosses {
 		var steps []Step

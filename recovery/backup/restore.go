@@ -169,14 +169,11 @@ func withActiveRules(x bucket.Bucket) bucket.Bucket {
 	return x
 }
 
-// pausedInOtherDeployment is a reason in bucket.PausedDocument.
-const pausedInOtherDeployment = "its replication rules come from a backup of another deployment"
-
 // pauseReason returns the reason why a saved bucket is restored as paused, or nil. Only settings that
 // were never reviewed stay paused. Rules from another deployment would overwrite that deployment's
 // replicas, although it may still be running.
 func (b *Backup) pauseReason(x bucket.Bucket, to *cluster.State, rename func(string) string) []byte {
-	if x.Config.IsClosedByRestore() || x.Config.AwaitsReplicationStart() {
+	if x.Config.IsClosedByRestore() || x.Config.HasUnstartedRules() {
 		return x.Config.Document(bucket.PausedDocument)
 	}
 	rules := rename(encodedRules(x))
@@ -186,7 +183,7 @@ func (b *Backup) pauseReason(x bucket.Bucket, to *cluster.State, rename func(str
 	if existing, ok := to.Bucket(x.Name); ok && encodedRules(existing) == rules {
 		return nil // The operator may have resumed the bucket after an earlier restore.
 	}
-	return []byte(pausedInOtherDeployment)
+	return []byte(bucket.PausedInOtherDeployment)
 }
 
 func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Operator, rename func(string) string, o Options, r *Result) error {

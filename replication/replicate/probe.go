@@ -203,7 +203,7 @@ func (s *Sender) Probe(ctx context.Context, b object.Bucket) {
 
 // contactedRules returns an enabled rule for each destination of b that may be contacted.
 func contactedRules(b object.Bucket) (list []*bucket.ReplicationRule) {
-	if b.Config.AwaitsReplicationStart() { // The operator has not yet allowed contacting the destinations.
+	if b.Config.HasUnstartedRules() {
 		return nil
 	}
 	for _, destination := range destinationsOf(b) {

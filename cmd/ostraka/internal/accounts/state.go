@@ -47,7 +47,8 @@ you run it.
 users, no items of that kind are deleted. The command first lists the items to delete and asks for
 confirmation. A bucket that contains objects is never deleted. With a file from
 "ostraka admin export --complete", it also closes the accounts that the file does not mention, makes
-the kept buckets private, and removes the passwords and secret keys that were set after the export.`,
+the kept buckets private, and removes the passwords and secret keys that were set after the export.
+Keys and users that were disabled after the export stay disabled.`,
 		Example: `  ostraka admin apply state.yaml --dry-run
   ostraka admin apply state.yaml
   ostraka admin apply old-iam-info.zip --minio-root minioadmin`,

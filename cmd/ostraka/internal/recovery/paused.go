@@ -27,7 +27,8 @@ paused, and lists the buckets that are still paused. Changes that clients made d
 then replicated.
 
 Check the rules first, and copy back any objects that only a replica still has. If a restore has
-made a bucket private, also check its policy and the account's users, and pass --open.`,
+made a bucket private, also check its policy and the account's users, and pass --open. If you have
+restored a backup as a rehearsal, do not resume, because that overwrites the real replicas.`,
 		Example: "  ostraka admin paused resume photos\n  ostraka admin paused resume --all --open",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if q.All {
