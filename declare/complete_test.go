@@ -145,7 +145,8 @@ accounts: {tenant: {keys: {AKIABUILD00000000002: {secret: 'env:BUILD_SECRET', in
 	if r := w.applyAndPrune(saved); len(r.Revoked) != revocations || w.export() != revoked {
 		t.Errorf("the export reports the revocations %q, and the state is\n%s", r.Revoked, w.export())
 	}
-	if w.apply(active, Options{}); w.export() != before {
+	w.apply(active, Options{})
+	if w.export() != before {
 		t.Errorf("after an ordinary file, the state is\n%s", w.export())
 	}
 }
