@@ -458,19 +458,24 @@ await run({
     const Bucket = 'uploads'
     const uploads = page.getByRole('region', { name: 'Uploads' })
     await callS3('CreateBucket', { Bucket })
-    await put(Bucket, 'file', 'first')
-    await visit(`/objects/${Bucket}`)
-    await button('Upload').waitFor()
-    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer: Buffer.from('mine') })
-    await shows('already exists', uploads)
-    await put(Bucket, 'file', 'second')
-    await press('Replace', uploads)
-    await shows('since you were asked', uploads)
-    assert.equal(await read(Bucket, 'file'), 'second')
+    for (const needsKey of [false, true]) {
+      await put(Bucket, 'file', 'first')
+      await visit(`/objects/${Bucket}`)
+      // Without its key, the server rejects a HEAD request for an SSE-C object.
+      const rejection = { status: 400, headers: { 'access-control-allow-origin': '*' } }
+      if (needsKey) await intercept(isRequest('HEAD', '/file'), (route) => route.fulfill(rejection))
+      await button('Upload').waitFor()
+      await page.locator('input[type=file][multiple]').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer: Buffer.from('mine') })
+      await shows('already exists', uploads)
+      await put(Bucket, 'file', 'second')
+      await press('Replace', uploads)
+      await shows('since you were asked', uploads)
+      assert.equal(await read(Bucket, 'file'), 'second')
 
-    await press('Replace', uploads)
-    await shows('Upload complete', uploads)
-    assert.equal(await read(Bucket, 'file'), 'mine')
+      await press('Replace', uploads)
+      await shows('Upload complete', uploads)
+      assert.equal(await read(Bucket, 'file'), 'mine')
+    }
   },
 
   async 'an upload that its client has completed is not reported as aborted'() {
@@ -916,6 +921,31 @@ await run({
     assert.deepEqual((await callS3('GetObjectLockConfiguration', { Bucket })).ObjectLockConfiguration, ObjectLockConfiguration)
     const { days, pending } = (await adminGet('undo-windows')).windows.find((w) => w.bucket === Bucket)
     assert.deepEqual([days, pending], [90, undefined])
+  },
+
+  async 'a deletion keeps what another client adds during its check'() {
+    const UserName = 'extended'
+    const PolicyDocument = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Deny', Action: 's3:GetObject', Resource: '*' }] })
+    const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: UserName, PolicyDocument })).Policy.Arn
+    await callIAM('CreateUser', { UserName })
+    const cases = [
+      [`/policy/${UserName}?arn=${PolicyArn}`, 'Delete policy', 'GetPolicyVersion', () => callIAM('AttachUserPolicy', { UserName, PolicyArn })],
+      [`/user/${UserName}`, 'Delete user', 'GetLoginProfile', () => callIAM('CreateAccessKey', { UserName })],
+    ]
+    for (const [path, label, lastRead, add] of cases) {
+      await visit(path)
+      await openDialog(button(label))
+      await dialog.getByRole('textbox').fill(UserName)
+      await shows(/No other resources are affected|also removes/i)
+      await responses()
+      let addition
+      const isCheck = (request) => request.postData()?.includes(`Action=${lastRead}&`)
+      await intercept(isCheck, (route) => (addition ??= add()).then(() => route.fallback()))
+      await press(label)
+      await dialog.getByRole('alert').waitFor()
+    }
+    await callIAM('GetPolicy', { PolicyArn })
+    assert.equal((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata.length, 1)
   },
 
   async 'a provider is deleted even if another one disappears at the same time'() {

@@ -1,6 +1,7 @@
 // IAM deletes an identity or a policy only after everything that depends on it has been removed.
 // These functions first check that every step can succeed, so that a rejected deletion changes
-// nothing. If a step still fails, the error says that the deletion is incomplete.
+// nothing. If a step still fails, the error says that the deletion is incomplete. They remove only
+// the confirmed contents, so IAM rejects the last step if another client has added anything.
 
 import {
   DeleteAccessKeyCommand,
@@ -46,6 +47,16 @@ export async function readIdentity(iam: IAMClient, { kind, name }: Identity) {
   return { details, attached, inline: inline.filter((policy) => kind !== 'role' || policy !== blockingPolicy), keys, groups, members }
 }
 
+export type IdentityContents = Awaited<ReturnType<typeof readIdentity>>
+
+/** Reads everything that the deletion of a managed policy removes. */
+export async function readPolicyContents(iam: IAMClient, PolicyArn: string) {
+  const [holders, versions] = await Promise.all([identitiesWithPolicy(iam, PolicyArn), versionsOf(iam, PolicyArn)])
+  return { holders, versions }
+}
+
+export type PolicyContents = Awaited<ReturnType<typeof readPolicyContents>>
+
 /** The inline policy that denies a role everything while its other policies, which may have a Deny, are removed. */
 const blockingPolicy = 'OstrakaDeletionInProgress'
 const denyAll = JSON.stringify({ Version: '2012-10-17', Statement: [{ Effect: 'Deny', Action: '*', Resource: '*' }] })
@@ -62,9 +73,9 @@ async function blockRole(iam: IAMClient, name: string) {
 }
 
 /** Deletes a user, group or role with its keys, memberships and policies. */
-export async function deleteIdentity(session: Session, iam: IAMClient, identity: Identity) {
+export async function deleteIdentity(session: Session, iam: IAMClient, identity: Identity, confirmed: IdentityContents) {
   const { kind, name } = identity
-  const { details, attached, inline, keys, groups, members } = await readIdentity(iam, identity)
+  const { details, attached, inline, keys, groups, members } = confirmed
   await requireIndependence(session, iam, identity)
   await requirePermissions(session.admin, deleteActions[kind], details.arn)
   for (const group of groups) await requirePermissions(session.admin, ['iam:RemoveUserFromGroup'], required(group.Arn))
@@ -91,12 +102,8 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
 }
 
 /** Detaches a managed policy from all identities, and deletes it with its versions. */
-export async function deletePolicy(session: Session, iam: IAMClient, PolicyArn: string) {
-  const [holders, bounded, versions] = await Promise.all([
-    identitiesWithPolicy(iam, PolicyArn),
-    identitiesWithPolicy(iam, PolicyArn, 'PermissionsBoundary'),
-    versionsOf(iam, PolicyArn),
-  ])
+export async function deletePolicy(session: Session, iam: IAMClient, PolicyArn: string, { holders, versions }: PolicyContents) {
+  const bounded = await identitiesWithPolicy(iam, PolicyArn, 'PermissionsBoundary')
   if (bounded.length > 0) throw new Failure('refused', t.isBoundary(bounded.map(t.named).join(', ')))
   await requirePermissions(session.admin, deletePolicyActions, PolicyArn)
   for (const holder of holders) {

@@ -5,6 +5,7 @@ import {
   HeadBucketCommand,
   HeadObjectCommand,
   ListMultipartUploadsCommand,
+  ListObjectsV2Command,
   type Part,
   PutObjectCommand,
   type S3Client,
@@ -198,14 +199,25 @@ export class Uploader {
   /** Asks the user about the object that the key has now. If that has been deleted, the upload can be retried as a new object. */
   private async reportConflict(u: Upload) {
     try {
-      const head = await unlessDenied(this.s3.send(new HeadObjectCommand({ Bucket: u.bucket, Key: u.key })))
+      const head = await unlessDenied(this.readExisting(u))
       this.change(u.id, { state: 'exists', existing: head && { etag: head.ETag, modified: head.LastModified } })
     } catch (e) {
-      const { kind } = failureOf(e)
-      if (kind === 'missing') this.change(u.id, { state: 'failed', replace: false, error: new Failure('refused', t.deletedMeanwhile) })
-      else if (kind === 'refused') this.change(u.id, { state: 'exists', existing: undefined }) // The object may need an SSE-C key.
-      else throw e
+      if (failureOf(e).kind !== 'missing') throw e
+      this.change(u.id, { state: 'failed', replace: false, error: new Failure('refused', t.deletedMeanwhile) })
     }
+  }
+
+  /** Returns the ETag and time of the key's object. If the object needs an SSE-C key, only a listing has them. */
+  private async readExisting({ bucket: Bucket, key }: Upload): Promise<{ ETag?: string; LastModified?: Date }> {
+    try {
+      return await this.s3.send(new HeadObjectCommand({ Bucket, Key: key }))
+    } catch (e) {
+      if (failureOf(e).kind !== 'refused') throw e
+    }
+    const { Contents } = await this.s3.send(new ListObjectsV2Command({ Bucket, Prefix: key, MaxKeys: 1, EncodingType: 'url' }))
+    const listed = Contents?.find((o) => decodeKey(o.Key) === key)
+    if (!listed) throw new Failure('missing', t.deletedMeanwhile)
+    return listed
   }
 
   /** Sends a file as one request. */
@@ -294,7 +306,7 @@ export class Uploader {
   /** Throws if the key has another object than the one that the user was asked about. If-Match cannot detect one with the same content. */
   private async requireSameExisting(u: Upload) {
     if (!u.replace || !u.existing) return
-    const head = await unlessMissing(this.s3.send(new HeadObjectCommand({ Bucket: u.bucket, Key: u.key })))
+    const head = await unlessMissing(this.readExisting(u))
     if (head && isReplaced(u.existing, head)) throw new Failure('refused', '', 'PreconditionFailed')
   }
 

@@ -1,12 +1,12 @@
 import { Button, Group, Stack, Text } from '@mantine/core'
 import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyCommand, GetPolicyVersionCommand, type IAMClient, type PolicyVersion, SetDefaultPolicyVersionCommand } from '@aws-sdk/client-iam'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import { useState } from 'react'
+import { useRef, useState } from 'react'
 import t from '#text/iam'
 import { ConcurrentChange, requireUnchanged, runInOrder } from '../../api/edits'
 import { failureOf, unlessMissing } from '../../api/failure'
 import { decodeDocument, identitiesWithPolicy, PageIAM, useIAM, useIAMFor, versionsOf } from '../../api/iam'
-import { deletePolicy, deletePolicyActions } from '../../api/iamDeletion'
+import { deletePolicy, deletePolicyActions, type PolicyContents, readPolicyContents } from '../../api/iamDeletion'
 import { usePermissions } from '../../api/permissions'
 import { required } from '../../api/required'
 import { DeleteDialog, useShown } from '../../components/DeleteDialog'
@@ -65,11 +65,16 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
   })
   const [deleting, setDeleting] = useState(false)
   const mayDelete = !provided && deletePolicyActions.every((a) => may[a])
-  const contents = async () => {
-    const [current, all, allVersions] = await Promise.all([readPolicy(iam, arn), identitiesWithPolicy(iam, arn), versionsOf(iam, arn)])
-    return [[current.PolicyId, current.DefaultVersionId], ...all, ...allVersions.map((v) => v.VersionId), ...(current.Tags ?? [])]
+  const describe = async (contents: PolicyContents) => {
+    const current = await readPolicy(iam, arn)
+    return [[current.PolicyId, current.DefaultVersionId], ...contents.holders, ...contents.versions.map((v) => v.VersionId), ...(current.Tags ?? [])]
   }
-  const shownContents = useShown({ queryKey: [...key, 'contents'], queryFn: contents, gcTime: 0 }, mayDelete)
+  const shownContents = useShown({ queryKey: [...key, 'contents'], queryFn: () => readPolicyContents(iam, arn).then(describe), gcTime: 0 }, mayDelete)
+  const checked = useRef<PolicyContents>(undefined)
+  const check = async () => {
+    checked.current = await readPolicyContents(iam, arn)
+    return describe(checked.current)
+  }
   return (
     <Page
       title={name}
@@ -164,8 +169,8 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
         type={name}
         subject={policy.data && [policy.data.PolicyId, policy.data.DefaultVersionId]}
         shown={shownContents}
-        read={contents}
-        remove={() => deletePolicy(session, pageIAM, arn)}
+        read={check}
+        remove={() => deletePolicy(session, pageIAM, arn, required(checked.current))}
         deleted={async () => {
           done(t.isDeleted(name))
           navigate(to('people', '', { show: 'policies' }), true)
