@@ -458,12 +458,12 @@ await run({
     const Bucket = 'uploads'
     const uploads = page.getByRole('region', { name: 'Uploads' })
     await callS3('CreateBucket', { Bucket })
-    for (const needsKey of [false, true]) {
+    for (const status of [200, 400, 403]) {
       await put(Bucket, 'file', 'first')
       await visit(`/objects/${Bucket}`)
-      // Without its key, the server rejects a HEAD request for an SSE-C object.
-      const rejection = { status: 400, headers: { 'access-control-allow-origin': '*' } }
-      if (needsKey) await intercept(isRequest('HEAD', '/file'), (route) => route.fulfill(rejection))
+      // The server rejects a HEAD request for an SSE-C object, or from a user who may not read.
+      const rejection = { status, headers: { 'access-control-allow-origin': '*' } }
+      if (status !== 200) await intercept(isRequest('HEAD', '/file'), (route) => route.fulfill(rejection))
       await button('Upload').waitFor()
       await page.locator('input[type=file][multiple]').setInputFiles({ name: 'file', mimeType: 'text/plain', buffer: Buffer.from('mine') })
       await shows('already exists', uploads)

@@ -16,7 +16,7 @@ import {
 import t from '#text/iam'
 import { runInOrder } from './edits'
 import { Failure, failureOf, unlessDenied, unlessMissing } from './failure'
-import { groupsOf, identitiesWithPolicy, listKeys, membersOf, operations, removeFromGroup, versionsOf } from './iam'
+import { groupsOf, identitiesWithPolicy, listKeys, membersOf, operations, readLoginProfile, removeFromGroup, versionsOf } from './iam'
 import type { Identity, Kind } from './identity'
 import { requirePermissions } from './permissions'
 import { required } from './required'
@@ -47,7 +47,14 @@ export async function readIdentity(iam: IAMClient, { kind, name }: Identity) {
   return { details, attached, inline: inline.filter((policy) => kind !== 'role' || policy !== blockingPolicy), keys, groups, members }
 }
 
-export type IdentityContents = Awaited<ReturnType<typeof readIdentity>>
+/** Like readIdentity, with the password. That is null if there is none, and undefined if the user may not read it. */
+export async function readIdentityContents(iam: IAMClient, identity: Identity) {
+  const contents = await readIdentity(iam, identity)
+  const readPassword = async () => (await unlessMissing(readLoginProfile(iam, identity.name))) ?? null
+  return { ...contents, password: identity.kind === 'user' ? await unlessDenied(readPassword()) : null }
+}
+
+export type IdentityContents = Awaited<ReturnType<typeof readIdentityContents>>
 
 /** Reads everything that the deletion of a managed policy removes. */
 export async function readPolicyContents(iam: IAMClient, PolicyArn: string) {
@@ -75,7 +82,7 @@ async function blockRole(iam: IAMClient, name: string) {
 /** Deletes a user, group or role with its keys, memberships and policies. */
 export async function deleteIdentity(session: Session, iam: IAMClient, identity: Identity, confirmed: IdentityContents) {
   const { kind, name } = identity
-  const { details, attached, inline, keys, groups, members } = confirmed
+  const { details, attached, inline, keys, groups, members, password } = confirmed
   await requireIndependence(session, iam, identity)
   await requirePermissions(session.admin, deleteActions[kind], details.arn)
   for (const group of groups) await requirePermissions(session.admin, ['iam:RemoveUserFromGroup'], required(group.Arn))
@@ -89,7 +96,7 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
   const preparation = [
     ...(needsBlock ? [() => blockRole(iam, name)] : []),
     ...keys.map((key) => () => iam.send(new DeleteAccessKeyCommand({ UserName: name, AccessKeyId: key.AccessKeyId }))),
-    ...(kind === 'user' ? [() => iam.send(new DeleteLoginProfileCommand({ UserName: name }))] : []),
+    ...(password !== null ? [() => iam.send(new DeleteLoginProfileCommand({ UserName: name }))] : []),
     ...groups.map((group) => () => removeFromGroup(iam, name, required(group.GroupName))),
     ...members.map((user) => () => removeFromGroup(iam, required(user.UserName), name)),
     ...attached.map((policy) => () => operations[kind].detach(iam, name, required(policy.PolicyArn))),

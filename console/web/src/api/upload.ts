@@ -43,7 +43,7 @@ export type Upload = {
   offline?: boolean
   /** The user has agreed to replace the existing object. */
   replace: boolean
-  /** The object that the user was asked about. It is undefined if the user may not read the object. */
+  /** The object that the user was asked about. It is undefined if the user may neither read nor list the object. */
   existing?: Shown
   /** The user has agreed that the upload may destroy a previous version, which the console cannot check. */
   acceptsVersionLoss?: boolean
@@ -207,12 +207,12 @@ export class Uploader {
     }
   }
 
-  /** Returns the ETag and time of the key's object. If the object needs an SSE-C key, only a listing has them. */
+  /** Returns the ETag and time of the key's object. If the user may not read it, or it needs an SSE-C key, only a listing has them. */
   private async readExisting({ bucket: Bucket, key }: Upload): Promise<{ ETag?: string; LastModified?: Date }> {
     try {
       return await this.s3.send(new HeadObjectCommand({ Bucket, Key: key }))
     } catch (e) {
-      if (failureOf(e).kind !== 'refused') throw e
+      if (!['refused', 'denied'].includes(failureOf(e).kind)) throw e
     }
     const { Contents } = await this.s3.send(new ListObjectsV2Command({ Bucket, Prefix: key, MaxKeys: 1, EncodingType: 'url' }))
     const listed = Contents?.find((o) => decodeKey(o.Key) === key)

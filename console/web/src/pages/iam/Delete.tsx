@@ -3,8 +3,8 @@ import { useQuery, useQueryClient } from '@tanstack/react-query'
 import { useRef } from 'react'
 import t from '#text/iam'
 import { unlessDenied, unlessMissing } from '../../api/failure'
-import { type IdentityDetails, operations, readLoginProfile, useIAM } from '../../api/iam'
-import { deleteIdentity, type IdentityContents, readIdentity } from '../../api/iamDeletion'
+import { type IdentityDetails, operations, useIAM } from '../../api/iam'
+import { deleteIdentity, type IdentityContents, readIdentity, readIdentityContents } from '../../api/iamDeletion'
 import type { Identity } from '../../api/identity'
 import { limitsOf } from '../../api/rateLimits'
 import { required } from '../../api/required'
@@ -62,17 +62,16 @@ export function DeleteIdentity({ of: h, shown, requireSameName, open, close }: {
       attached.length > 0 && t.removesAttached(shortList(attached.map((p) => p.PolicyName ?? ''))),
     ]
   }
-  const describe = async ({ details, inline, attached, keys, groups, members }: IdentityContents) => {
+  const describe = async ({ details, inline, attached, keys, groups, members, password }: IdentityContents) => {
     const related = [...attached.map((p) => p.PolicyArn), ...groups.map((g) => [g.Arn, g.GroupId]), ...members.map((u) => [u.Arn, u.UserId])]
     const documents = await Promise.all(inline.map(async (name) => [name, await unlessMissing(operations[h.kind].text(iam, h.name, name))]))
-    const password = h.kind === 'user' && (await unlessDenied(unlessMissing(readLoginProfile(iam, h.name))))
     const limits = h.kind === 'user' && (await unlessDenied(unlessMissing(limitsOf(session.admin, { account: session.account, user: h.name }))))
     return [details, ...documents, ...keys.map((k) => [k.AccessKeyId, k.Status, k.service]), ...related, ...(password ? [password] : []), ...(limits || [])]
   }
-  const shownContents = useShown({ queryKey: ['of', h.kind, h.name, 'contents'], queryFn: () => readIdentity(iam, h).then(describe), gcTime: 0 })
+  const shownContents = useShown({ queryKey: ['of', h.kind, h.name, 'contents'], queryFn: () => readIdentityContents(iam, h).then(describe), gcTime: 0 })
   const checked = useRef<IdentityContents>(undefined)
   const check = async () => {
-    checked.current = await readIdentity(iam, h)
+    checked.current = await readIdentityContents(iam, h)
     return describe(checked.current)
   }
   return (
