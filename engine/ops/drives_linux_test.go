@@ -30,7 +30,7 @@ func TestNewDrivePathMustBeWritable(t *testing.T) {
 		// Root can write anywhere, so this thread accesses files as another user. It ends with the goroutine.
 		runtime.LockOSThread()
 		const nobody = 65534
-		_ = unix.Setfsuid(nobody) // Other users cannot change their ID, and do not need to.
+		_ = unix.Setfsuid(nobody) // The call has an effect only for root. The mode already stops any other user.
 		_, err := o.CheckNew(t.Context(), path)
 		result <- err
 	}()
