@@ -192,6 +192,32 @@ async function makePublic(Bucket, folder, afterVisit) {
   await press('Make public')
 }
 
+const policyOf = (statement) => JSON.stringify({ Version: '2012-10-17', Statement: [statement] })
+const denyReads = policyOf({ Effect: 'Deny', Action: 's3:GetObject', Resource: '*' })
+
+/** Opens the dialog that deletes an identity or a policy, types its name, and waits until the dialog has loaded. */
+async function prepareDeletion(label, name) {
+  await openDialog(button(label))
+  await dialog.getByRole('textbox').fill(name)
+  await shows(/No other resources are affected|also removes/i)
+  await responses()
+}
+
+/** Follows the advice after a failed deletion: closes the dialog, and deletes the item from a new one. */
+async function deleteAgain(label, name) {
+  await press('Cancel')
+  await dialog.waitFor({ state: 'detached' })
+  await prepareDeletion(label, name)
+  await press(label)
+  await announced(`Deleted ${name}`)
+}
+
+/** Runs `change` before the server receives the first matching request. */
+function changeBefore(matches, change) {
+  let changed
+  return intercept(matches, (route) => (changed ??= change()).then(() => route.fallback()))
+}
+
 await run({
   async 'a bucket whose settings have changed is not deleted'() {
     const Bucket = 'changed'
@@ -934,18 +960,105 @@ await run({
     ]
     for (const [path, label, lastRead, add] of cases) {
       await visit(path)
-      await openDialog(button(label))
-      await dialog.getByRole('textbox').fill(UserName)
-      await shows(/No other resources are affected|also removes/i)
-      await responses()
-      let addition
-      const isCheck = (request) => request.postData()?.includes(`Action=${lastRead}&`)
-      await intercept(isCheck, (route) => (addition ??= add()).then(() => route.fallback()))
+      await prepareDeletion(label, UserName)
+      await changeBefore(isAction(`${lastRead}&`), add)
       await press(label)
-      await dialog.getByRole('alert').waitFor()
+      await shows('Another client has changed')
     }
     await callIAM('GetPolicy', { PolicyArn })
     assert.equal((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata.length, 1)
+  },
+
+  async 'a deletion that a late addition has stopped is finished from a new dialog'() {
+    for (const [UserName, hasKey, advice] of [['late-bare', false, 'This attempt deleted nothing'], ['late-keyed', true, 'To finish, close this dialog']]) {
+      await callIAM('CreateUser', { UserName })
+      if (hasKey) await callIAM('CreateAccessKey', { UserName })
+      await visit(`/user/${UserName}`)
+      await prepareDeletion('Delete user', UserName)
+      await changeBefore(isAction('DeleteUser&'), () => callIAM('CreateLoginProfile', { UserName, Password: 'The-late-one-1' }))
+      await press('Delete user')
+      await shows(new RegExp(`Another client has changed.*${advice}`))
+      await callIAM('GetLoginProfile', { UserName })
+      assert.deepEqual((await callIAM('ListAccessKeys', { UserName })).AccessKeyMetadata, [])
+
+      await deleteAgain('Delete user', UserName)
+      await assert.rejects(callIAM('GetUser', { UserName }), { name: 'NoSuchEntityException' })
+    }
+  },
+
+  async 'a role whose last deletion step fails is not reported as blocked'() {
+    const RoleName = 'unblocked'
+    const trust = policyOf({ Effect: 'Allow', Action: 'sts:AssumeRole', Principal: { AWS: '123456789012' } })
+    const addPolicy = (PolicyName) => callIAM('PutRolePolicy', { RoleName, PolicyName, PolicyDocument: denyReads })
+    await callIAM('CreateRole', { RoleName, AssumeRolePolicyDocument: trust })
+    for (const name of ['a', 'b']) await addPolicy(name)
+    await visit(`/role/${RoleName}`)
+    await prepareDeletion('Delete role', RoleName)
+    await changeBefore(isAction('DeleteRole&'), () => addPolicy('late'))
+    await press('Delete role')
+    await shows('it is not suspended')
+    assert.doesNotMatch(await dialog.innerText(), /OstrakaDeletionInProgress/)
+    assert.deepEqual((await callIAM('ListRolePolicies', { RoleName })).PolicyNames, ['late'])
+
+    await deleteAgain('Delete role', RoleName)
+    await assert.rejects(callIAM('GetRole', { RoleName }), { name: 'NoSuchEntityException' })
+  },
+
+  async 'a policy is not detached from a user who was created again'() {
+    const UserName = 'successor'
+    const PolicyArn = (await callIAM('CreatePolicy', { PolicyName: UserName, PolicyDocument: denyReads })).Policy.Arn
+    const createHolder = async () => {
+      await callIAM('CreateUser', { UserName })
+      await callIAM('AttachUserPolicy', { UserName, PolicyArn })
+    }
+    const replaceHolder = async () => {
+      await callIAM('DetachUserPolicy', { UserName, PolicyArn })
+      await callIAM('DeleteUser', { UserName })
+      await createHolder()
+    }
+    const cases = [
+      [replaceHolder, 'This attempt deleted nothing'],
+      [() => changeBefore(isAction('GetPolicyVersion&'), replaceHolder), 'with the same name. Reload the page'],
+    ]
+    await createHolder()
+    for (const [interfere, message] of cases) {
+      await visit(`/policy/${UserName}?arn=${PolicyArn}`)
+      await prepareDeletion('Delete policy', UserName)
+      await interfere()
+      await press('Delete policy')
+      await shows(message)
+      assert.equal((await callIAM('ListAttachedUserPolicies', { UserName })).AttachedPolicies.length, 1)
+    }
+
+    await visit(`/policy/${UserName}?arn=${PolicyArn}`)
+    await prepareDeletion('Delete policy', UserName)
+    await press('Delete policy')
+    await announced(`Deleted ${UserName}`)
+    assert.deepEqual((await callIAM('ListAttachedUserPolicies', { UserName })).AttachedPolicies, [])
+  },
+
+  async 'a multipart upload that is older than the object that it replaces starts again'() {
+    const Bucket = 'outdated'
+    const buffer = Buffer.alloc(16 * 2 ** 20 + 1)
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'large', 'first')
+    await visit(`/objects/${Bucket}`)
+    // The server rejects a HEAD request for an SSE-C object, so the parts are sent before the question.
+    await intercept(isRequest('HEAD', '/large'), (route) => respond(route, 400))
+    await button('Upload').waitFor()
+    await page.locator('input[type=file][multiple]').setInputFiles({ name: 'large', mimeType: 'application/octet-stream', buffer })
+    await shows('already exists', uploadList)
+    await put(Bucket, 'large', 'second')
+    await press('Replace', uploadList)
+    await shows('since you were asked', uploadList)
+    await press('Replace', uploadList)
+    await shows('the uploaded parts cannot be used', uploadList)
+    assert.equal(await read(Bucket, 'large'), 'second')
+    assert.equal((await callS3('ListMultipartUploads', { Bucket })).Uploads, undefined)
+
+    await press('Retry uploading large', uploadList)
+    await shows('Upload complete', uploadList)
+    assert.equal((await callS3('HeadObject', { Bucket, Key: 'large' })).ContentLength, buffer.length)
   },
 
   async 'a provider is deleted even if another one disappears at the same time'() {
@@ -1219,6 +1332,24 @@ await run({
       await button('Restore deleted').click()
       await announcedPart('or suspended versioning')
     })
+  },
+
+  async 'a multipart move keeps its source if another client uses the destination'() {
+    const Bucket = 'contested'
+    await createVersionedBucket(Bucket)
+    await put(Bucket, 'source', Buffer.alloc(5 * 2 ** 20))
+    await visit(`/objects/${Bucket}`)
+    await pretendLarge(Bucket, 'source')
+    await changeBefore(isCopy, async () => {
+      await put(Bucket, 'destination', 'theirs')
+      await callS3('DeleteObject', { Bucket, Key: 'destination' })
+    })
+    await chooseFor('source', 'Rename')
+    await dialog.getByLabel('New path').fill('destination')
+    await press('Rename')
+    await shows('has written or deleted the destination')
+    assert.deepEqual(await listKeys(Bucket), ['source'])
+    assert.equal((await callS3('ListMultipartUploads', { Bucket })).Uploads, undefined)
   },
 
   async 'a multipart upload destroys no previous version if versioning is suspended during an outage'() {
@@ -1503,15 +1634,14 @@ await run({
 
   async 'an interrupted deletion gives a role no access, and can be finished'() {
     const RoleName = 'half-deleted'
-    const documentOf = (statement) => JSON.stringify({ Version: '2012-10-17', Statement: [statement] })
-    const trust = documentOf({ Effect: 'Allow', Action: 'sts:AssumeRole', Principal: { AWS: '123456789012' } })
+    const trust = policyOf({ Effect: 'Allow', Action: 'sts:AssumeRole', Principal: { AWS: '123456789012' } })
     await callIAM('CreateRole', { RoleName, AssumeRolePolicyDocument: trust })
     for (const [PolicyName, Effect] of [['a', 'Deny'], ['b', 'Allow']]) {
-      await callIAM('PutRolePolicy', { RoleName, PolicyName, PolicyDocument: documentOf({ Effect, Action: 's3:*', Resource: '*' }) })
+      await callIAM('PutRolePolicy', { RoleName, PolicyName, PolicyDocument: policyOf({ Effect, Action: 's3:*', Resource: '*' }) })
     }
 
     // A role without space for the blocking policy keeps its policies.
-    const filler = documentOf({ Sid: 'a'.repeat(9900), Effect: 'Allow', Action: 's3:GetObject', Resource: '*' })
+    const filler = policyOf({ Sid: 'a'.repeat(9900), Effect: 'Allow', Action: 's3:GetObject', Resource: '*' })
     await callIAM('PutRolePolicy', { RoleName, PolicyName: 'filler', PolicyDocument: filler })
     await visit(`/role/${RoleName}`)
     await openDialog(button('Delete role'))
@@ -1625,6 +1755,25 @@ await run({
     await shows('Upload complete', uploadList)
     assert.equal(await readNullVersion(Bucket, 'first'), 'unversioned')
     assert.equal(await readNullVersion(Bucket, 'second'), 'uploaded')
+  },
+
+  async 'a user who may list but not read objects replaces only the confirmed one'() {
+    const Bucket = 'drop-box'
+    await callS3('CreateBucket', { Bucket })
+    await put(Bucket, 'file', 'first')
+    await signInAs('depositor', ['s3:ListAllMyBuckets', 's3:ListBucket', 's3:PutObject'])
+    await visit(`/objects/${Bucket}`)
+    await button('Upload').waitFor()
+    await upload('file')
+    await shows('already exists', uploadList)
+    await put(Bucket, 'file', 'second')
+    await press('Replace', uploadList)
+    await shows('since you were asked', uploadList)
+    assert.equal(await read(Bucket, 'file'), 'second')
+
+    await press('Replace', uploadList)
+    await shows('Upload complete', uploadList)
+    assert.equal(await read(Bucket, 'file'), 'uploaded')
   },
 
   async 'a user who may not read locks and uploads is not told that there are none'() {

@@ -78,8 +78,10 @@ export async function copyObject(
   } catch (e) {
     if (stop?.aborted && e === stop.reason) return 'canceled'
 
-    // If-Match fails with NoSuchKey if the destination has been deleted.
     const { code } = failureOf(e)
+    if (code === 'ConditionalRequestConflict') throw new Failure('refused', unmetCondition(e, t.transfer.destinationChanged))
+
+    // If-Match fails with NoSuchKey if the destination has been deleted.
     const conditionFailed = code === 'PreconditionFailed' || ((IfMatch || wasRepeated(e)) && code === 'NoSuchKey')
     if (!conditionFailed) throw changeFailure(e)
 

@@ -32,9 +32,11 @@ export function requireSameRevision<T extends { revision?: number }>(before: T, 
   requireUnchanged(valuesOf(before), valuesOf(current))
 }
 
-/** Runs the steps of a change. If one fails after another has returned a response, the error has the given consequence. */
-export async function runInOrder(steps: (() => Promise<unknown>)[], consequence: string) {
-  let hasChanged = false
+/**
+ * Runs the steps of a change, and reports whether any has returned a response. If one fails after
+ * that, the error has the given consequence. `hasChanged` is the result of the earlier steps, if any.
+ */
+export async function runInOrder(steps: (() => Promise<unknown>)[], consequence: string, hasChanged = false): Promise<boolean> {
   try {
     for (const step of steps) {
       const response = await step()
@@ -44,6 +46,7 @@ export async function runInOrder(steps: (() => Promise<unknown>)[], consequence:
     const failure = failureOf(e) // It has a consequence of its own if the failed step may have taken effect.
     throw hasChanged ? failure.withConsequence(`${consequence} ${failure.consequence}`.trim()) : e
   }
+  return hasChanged
 }
 
 /** Throws if a key has another object than the one that the user sees. */

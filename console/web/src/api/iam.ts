@@ -265,14 +265,17 @@ export async function descriptions(iam: IAMClient): Promise<Map<string, string |
   return new Map(list.map((p) => [required(p.Arn), p.Description]))
 }
 
+/** An identity that uses a managed policy. The ID distinguishes it from others that have had its name. */
+export type Holder = Identity & { id?: string }
+
 /** Returns the identities that use a managed policy in the given way. */
-export async function identitiesWithPolicy(iam: IAMClient, PolicyArn: string, PolicyUsageFilter: PolicyUsageType = 'PermissionsPolicy'): Promise<Identity[]> {
+export async function identitiesWithPolicy(iam: IAMClient, PolicyArn: string, PolicyUsageFilter: PolicyUsageType = 'PermissionsPolicy'): Promise<Holder[]> {
   return listAll(
     (Marker) => iam.send(new ListEntitiesForPolicyCommand({ Marker, PolicyArn, PolicyUsageFilter })),
     (p) => [
-      ...(p.PolicyGroups ?? []).map((g): Identity => ({ kind: 'group', name: required(g.GroupName) })),
-      ...(p.PolicyUsers ?? []).map((u): Identity => ({ kind: 'user', name: required(u.UserName) })),
-      ...(p.PolicyRoles ?? []).map((r): Identity => ({ kind: 'role', name: required(r.RoleName) })),
+      ...(p.PolicyGroups ?? []).map((g): Holder => ({ kind: 'group', name: required(g.GroupName), id: g.GroupId })),
+      ...(p.PolicyUsers ?? []).map((u): Holder => ({ kind: 'user', name: required(u.UserName), id: u.UserId })),
+      ...(p.PolicyRoles ?? []).map((r): Holder => ({ kind: 'role', name: required(r.RoleName), id: r.RoleId })),
     ],
   )
 }

@@ -13,10 +13,11 @@ import {
   DeleteUserCommand,
   type IAMClient,
 } from '@aws-sdk/client-iam'
+import common from '#text/common'
 import t from '#text/iam'
 import { runInOrder } from './edits'
 import { Failure, failureOf, unlessDenied, unlessMissing } from './failure'
-import { groupsOf, identitiesWithPolicy, listKeys, membersOf, operations, readLoginProfile, removeFromGroup, versionsOf } from './iam'
+import { groupsOf, type Holder, identitiesWithPolicy, listKeys, membersOf, operations, readLoginProfile, removeFromGroup, requireSameIdentity, versionsOf } from './iam'
 import type { Identity, Kind } from './identity'
 import { requirePermissions } from './permissions'
 import { required } from './required'
@@ -104,8 +105,10 @@ export async function deleteIdentity(session: Session, iam: IAMClient, identity:
     ...(kind === 'role' ? [() => operations.role.remove(iam, name, blockingPolicy)] : []),
   ]
   const consequence = needsBlock ? `${t.deletionIncomplete} ${t.roleIsBlocked(blockingPolicy)}` : t.deletionIncomplete
+  const hasChanged = await runInOrder(preparation.map(skipIfMissing), consequence)
+
   // If the identity is missing at the end, it may have been renamed, so the last step reports that.
-  await runInOrder([...preparation.map(skipIfMissing), last[kind]], consequence)
+  await finishDeletion(last[kind], hasChanged, kind === 'role' ? `${t.deletionIncomplete} ${t.roleIsUnblocked}` : t.deletionIncomplete)
 }
 
 /** Detaches a managed policy from all identities, and deletes it with its versions. */
@@ -118,13 +121,30 @@ export async function deletePolicy(session: Session, iam: IAMClient, PolicyArn: 
     await requirePermissions(session.admin, [detachActions[holder.kind]], await arnOf(session, iam, holder))
   }
 
+  const detach = async (holder: Holder) => {
+    await requireSameIdentity(iam, holder, holder.id)
+    return operations[holder.kind].detach(iam, holder.name, PolicyArn)
+  }
   const oldVersions = versions.filter((v) => !v.IsDefaultVersion)
-  const steps = [
-    ...holders.map(({ kind, name }) => () => operations[kind].detach(iam, name, PolicyArn)),
+  const preparation = [
+    ...holders.map((holder) => () => detach(holder)),
     ...oldVersions.map(({ VersionId }) => () => iam.send(new DeletePolicyVersionCommand({ PolicyArn, VersionId }))),
-    () => iam.send(new DeletePolicyCommand({ PolicyArn })),
   ]
-  await runInOrder(steps.map(skipIfMissing), t.deletionIncomplete)
+  const hasChanged = await runInOrder(preparation.map(skipIfMissing), t.deletionIncomplete)
+
+  const last = () => iam.send(new DeletePolicyCommand({ PolicyArn }))
+  await finishDeletion(skipIfMissing(last), hasChanged, t.deletionIncomplete)
+}
+
+/** Runs the last step of a deletion. If it fails after the earlier steps have changed something, the error has the given consequence. */
+async function finishDeletion(step: () => Promise<unknown>, hasChanged: boolean, consequence: string) {
+  try {
+    await runInOrder([step], consequence, hasChanged)
+  } catch (e) {
+    // The confirmed contents have been removed, so a conflict means that another client has added some.
+    if (!failureOf(e).code.startsWith('DeleteConflict')) throw e
+    throw new Failure('refused', common.changedSinceShown).withConsequence(hasChanged ? consequence : common.nothingDeleted)
+  }
 }
 
 /** Returns a step that counts as done if its resource does not exist. */

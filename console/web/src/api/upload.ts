@@ -196,6 +196,13 @@ export class Uploader {
     }
   }
 
+  /** Discards a multipart upload that is older than the last change of its key. S3 rejects its completion, so a retry must not resume it. */
+  private async discardOutdated(u: Upload, uploadId: string) {
+    this.multipart.delete(u.id)
+    forgetUpload(uploadId)
+    await this.abort(u, uploadId)
+  }
+
   /** Asks the user about the object that the key has now. If that has been deleted, the upload can be retried as a new object. */
   private async reportConflict(u: Upload) {
     try {
@@ -279,10 +286,16 @@ export class Uploader {
     // The parts can take hours, so the checks are repeated.
     await this.withRetries(u, () => this.requireSameExisting(u))
     const complete = new CompleteMultipartUploadCommand({ ...at, UploadId, MultipartUpload: { Parts }, ChecksumType: 'FULL_OBJECT', ...conditionOf(u) })
-    await this.withRetries(u, async () => {
-      await this.requireVersionsKept(u) // An attempt can follow a long outage.
-      await this.commit(u, this.s3.send(complete)) // The request is idempotent.
-    })
+    try {
+      await this.withRetries(u, async () => {
+        await this.requireVersionsKept(u) // An attempt can follow a long outage.
+        await this.commit(u, this.s3.send(complete)) // The request is idempotent.
+      })
+    } catch (e) {
+      if (failureOf(e).code !== 'ConditionalRequestConflict') throw e
+      await this.discardOutdated(u, UploadId)
+      throw new Failure('refused', t.outdatedParts)
+    }
     forgetUpload(UploadId)
   }
 

@@ -11,14 +11,21 @@ import { ConfirmDialog } from './ConfirmDialog'
  */
 type Contents = unknown[]
 
-type Props = Omit<ComponentProps<typeof ConfirmDialog>, 'act'> & {
-  /** Reads the current contents from the server. */
-  read: () => Promise<Contents>
+/** An item as it was read: its contents, or an object that also has the data that its deletion needs. */
+type Item = Contents | { contents: Contents }
+
+/** Returns the contents of an item. A missing item is undefined. */
+const contentsOf = (item: Item = []) => (Array.isArray(item) ? item : item.contents)
+
+type Props<T extends Item> = Omit<ComponentProps<typeof ConfirmDialog>, 'act'> & {
+  /** Reads the current item from the server. */
+  read: () => Promise<T>
   /** The contents as the page has loaded them, or a function that returns them. Both are evaluated when the dialog opens. */
-  shown: Contents | (() => Promise<Contents>)
+  shown: Contents | (() => Promise<Item>)
   /** The first value of the contents, if the page has loaded it before the others. */
   subject?: unknown
-  remove: () => Promise<unknown>
+  /** Deletes the item. `checked` is the result of `read` that has matched the confirmed contents. */
+  remove: (checked: T) => Promise<unknown>
   /** Runs if the item is missing although this attempt has not deleted it. It throws if the item may exist under another name. */
   requireDeleted?: () => Promise<void>
   /** Runs once the item does not exist anymore. */
@@ -41,8 +48,8 @@ export function useShown<T>(query: { queryKey: QueryKey; queryFn: () => Promise<
  * counts as unchanged, so the user can repeat an interrupted deletion. An item that the user may not
  * read is not deleted.
  */
-export function DeleteDialog({ read, shown, subject, remove, requireDeleted, deleted, ...dialog }: Props) {
-  const orEmpty = async (contents: Promise<Contents>) => (await unlessMissing(contents)) ?? []
+export function DeleteDialog<T extends Item>({ read, shown, subject, remove, requireDeleted, deleted, ...dialog }: Props<T>) {
+  const orEmpty = async (item: Promise<Item>) => contentsOf(await unlessMissing(item))
   const withSubject = (contents: Contents) => (subject === undefined ? contents : [subject, ...contents.slice(1)])
 
   const confirmed = useRef<Promise<Contents>>(undefined)
@@ -56,9 +63,9 @@ export function DeleteDialog({ read, shown, subject, remove, requireDeleted, del
   }, [dialog.open])
 
   /** Deletes the item, and returns false if it was already missing. */
-  const removeIfPresent = async () => {
+  const removeIfPresent = async (checked: T) => {
     try {
-      await remove()
+      await remove(checked)
       return true
     } catch (error) {
       // The error can also concern a related item, such as a user to which a policy was attached.
@@ -73,11 +80,12 @@ export function DeleteDialog({ read, shown, subject, remove, requireDeleted, del
       remember()
       throw error
     })
-    const current = await orEmpty(read())
+    const item = await unlessMissing(read())
+    const current = contentsOf(item)
     const isConfirmed = (value: unknown) => before?.some((other) => same(other, value))
     if (!current.every(isConfirmed)) throw new Failure('refused', t.changedSinceShown).withConsequence(t.nothingDeleted)
 
-    const wasRemoved = current.length > 0 && (await removeIfPresent())
+    const wasRemoved = item && current.length > 0 && (await removeIfPresent(item))
     if (!wasRemoved) await requireDeleted?.()
     await deleted()
   }

@@ -1,13 +1,11 @@
 import { Text } from '@mantine/core'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import { useRef } from 'react'
 import t from '#text/iam'
 import { unlessDenied, unlessMissing } from '../../api/failure'
 import { type IdentityDetails, operations, useIAM } from '../../api/iam'
 import { deleteIdentity, type IdentityContents, readIdentity, readIdentityContents } from '../../api/iamDeletion'
 import type { Identity } from '../../api/identity'
 import { limitsOf } from '../../api/rateLimits'
-import { required } from '../../api/required'
 import { DeleteDialog, useShown } from '../../components/DeleteDialog'
 import { done } from '../../components/notices'
 import { navigate, to } from '../../components/router'
@@ -68,12 +66,11 @@ export function DeleteIdentity({ of: h, shown, requireSameName, open, close }: {
     const limits = h.kind === 'user' && (await unlessDenied(unlessMissing(limitsOf(session.admin, { account: session.account, user: h.name }))))
     return [details, ...documents, ...keys.map((k) => [k.AccessKeyId, k.Status, k.service]), ...related, ...(password ? [password] : []), ...(limits || [])]
   }
-  const shownContents = useShown({ queryKey: ['of', h.kind, h.name, 'contents'], queryFn: () => readIdentityContents(iam, h).then(describe), gcTime: 0 })
-  const checked = useRef<IdentityContents>(undefined)
-  const check = async () => {
-    checked.current = await readIdentityContents(iam, h)
-    return describe(checked.current)
+  const read = async () => {
+    const parts = await readIdentityContents(iam, h)
+    return { parts, contents: await describe(parts) }
   }
+  const shownContents = useShown({ queryKey: ['of', h.kind, h.name, 'contents'], queryFn: read, gcTime: 0 })
   return (
     <DeleteDialog
       open={open}
@@ -84,8 +81,8 @@ export function DeleteIdentity({ of: h, shown, requireSameName, open, close }: {
       type={h.name}
       subject={shown}
       shown={shownContents}
-      read={check}
-      remove={() => deleteIdentity(session, iam, h, required(checked.current))}
+      read={read}
+      remove={({ parts }) => deleteIdentity(session, iam, h, parts)}
       requireDeleted={requireSameName}
       deleted={async () => {
         done(t.isDeleted(h.name))

@@ -1,12 +1,12 @@
 import { Button, Group, Stack, Text } from '@mantine/core'
 import { CreatePolicyVersionCommand, DeletePolicyVersionCommand, GetPolicyCommand, GetPolicyVersionCommand, type IAMClient, type PolicyVersion, SetDefaultPolicyVersionCommand } from '@aws-sdk/client-iam'
 import { useQuery, useQueryClient } from '@tanstack/react-query'
-import { useRef, useState } from 'react'
+import { useState } from 'react'
 import t from '#text/iam'
 import { ConcurrentChange, requireUnchanged, runInOrder } from '../../api/edits'
 import { failureOf, unlessMissing } from '../../api/failure'
 import { decodeDocument, identitiesWithPolicy, PageIAM, useIAM, useIAMFor, versionsOf } from '../../api/iam'
-import { deletePolicy, deletePolicyActions, type PolicyContents, readPolicyContents } from '../../api/iamDeletion'
+import { deletePolicy, deletePolicyActions, readPolicyContents } from '../../api/iamDeletion'
 import { usePermissions } from '../../api/permissions'
 import { required } from '../../api/required'
 import { DeleteDialog, useShown } from '../../components/DeleteDialog'
@@ -65,16 +65,12 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
   })
   const [deleting, setDeleting] = useState(false)
   const mayDelete = !provided && deletePolicyActions.every((a) => may[a])
-  const describe = async (contents: PolicyContents) => {
-    const current = await readPolicy(iam, arn)
-    return [[current.PolicyId, current.DefaultVersionId], ...contents.holders, ...contents.versions.map((v) => v.VersionId), ...(current.Tags ?? [])]
+  const read = async () => {
+    const parts = await readPolicyContents(iam, arn)
+    const { PolicyId, DefaultVersionId, Tags = [] } = await readPolicy(iam, arn)
+    return { parts, contents: [[PolicyId, DefaultVersionId], ...parts.holders, ...parts.versions.map((v) => v.VersionId), ...Tags] }
   }
-  const shownContents = useShown({ queryKey: [...key, 'contents'], queryFn: () => readPolicyContents(iam, arn).then(describe), gcTime: 0 }, mayDelete)
-  const checked = useRef<PolicyContents>(undefined)
-  const check = async () => {
-    checked.current = await readPolicyContents(iam, arn)
-    return describe(checked.current)
-  }
+  const shownContents = useShown({ queryKey: [...key, 'contents'], queryFn: read, gcTime: 0 }, mayDelete)
   return (
     <Page
       title={name}
@@ -169,8 +165,8 @@ function PolicyView({ name, arn }: { name: string; arn: string }) {
         type={name}
         subject={policy.data && [policy.data.PolicyId, policy.data.DefaultVersionId]}
         shown={shownContents}
-        read={check}
-        remove={() => deletePolicy(session, pageIAM, arn, required(checked.current))}
+        read={read}
+        remove={({ parts }) => deletePolicy(session, pageIAM, arn, parts)}
         deleted={async () => {
           done(t.isDeleted(name))
           navigate(to('people', '', { show: 'policies' }), true)

@@ -257,8 +257,13 @@ export default {
   deleteTitle: (name: string) => `Delete ${name}?`,
   isDeleted: (name: string) => `Deleted ${name}`,
   alsoRemoves: 'This also removes:',
-  deletionIncomplete: 'The deletion was interrupted, and may have removed some of the items that it listed. Confirm it again to finish.',
+  deletionIncomplete:
+    'The deletion was interrupted, and may have removed some of the items that it listed. ' +
+    'To finish, close this dialog, check what remains, and delete it again.',
   roleIsBlocked: (policy: string) => `Until then, the inline policy ${policy} may deny the role all access.`,
+  roleIsUnblocked:
+    'The role’s listed policies have been removed, and it is not suspended. ' +
+    'While it exists, it can be assumed, and bucket policies or newly added policies can grant it access.',
   removesNothing: 'No other resources are affected.',
   removesKeys: (n: number) => `${s(n, 'access key')}, which ${n === 1 ? 'stops' : 'stop'} working immediately`,
   removesInline: (n: number) => s(n, 'inline policy', 'inline policies'),

@@ -113,6 +113,7 @@ export default {
       refused: 'The server rejected the request for the object. If it is encrypted with your own key (SSE-C), use another client.',
     },
     changed: 'The object changed during the operation, so this attempt did not copy it.',
+    destinationChanged: 'Another client has written or deleted the destination during the copy, so the object was not copied.',
     changedAfterCopy: 'The object changed after it was copied, so this attempt did not delete it. The destination has the earlier content.',
     notDeleted: (reason: string) => `The object was copied, but deleting the original failed: ${reason}`,
     deletionUnconfirmed: 'The object was copied, and the original may have been deleted. If it still exists, repeat the move.',

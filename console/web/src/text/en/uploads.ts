@@ -29,6 +29,7 @@ export default {
   unconfirmed: 'An interrupted attempt may have stored the file. Refresh the folder to check.',
   replacedMeanwhile: 'The object has been replaced since you were asked. Unless versioning is enabled, replacing it again is permanent.',
   deletedMeanwhile: 'Another client has deleted the existing object. Retry to upload the file as a new object.',
+  outdatedParts: 'The object was changed or deleted after this upload started, so the uploaded parts cannot be used. Retry to upload the file again.',
   canceledLate: (key: string) => `The upload of ${key} was canceled after its data was sent`,
   mayBeStored: 'The object may have been stored. Refresh the folder to check.',
   wouldDestroy: 'Versioning is suspended, so the upload would destroy a previous version. Enable versioning, or delete the version “null” first.',
