@@ -2,6 +2,7 @@ package work
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -33,7 +34,7 @@ type BoundedDrives struct {
 
 	mu    sync.Mutex      // guards the fields below
 	late  map[uint16]bool // drives that timed out in this pass
-	stuck map[uint16]int  // abandoned calls that have not returned
+	stuck map[uint16]int  // calls that have timed out and not returned
 	// running counts the goroutines of calls. A sync.WaitGroup would panic if a call began during Wait.
 	running int
 	idle    chan struct{} // closed when running drops to 0; nil unless Wait is waiting
@@ -53,8 +54,7 @@ func (b *BoundedDrives) Bound(size int64) time.Duration {
 
 // Drive returns a drive whose calls have timeouts. It returns false if the drive is offline or
 // timed out in this pass. A drive that timed out also counts as offline in later passes, until the
-// abandoned call returns. A hung drive therefore never accumulates more calls than one pass makes
-// concurrently.
+// abandoned call returns. A hung drive therefore receives no calls after its first timeout.
 func (b *BoundedDrives) Drive(num uint16) (node.Drive, bool) {
 	b.mu.Lock()
 	away := b.late[num] || b.stuck[num] > 0
@@ -244,10 +244,10 @@ func (b *BoundedDrives) supervise(ctx context.Context, call node.Call) error {
 	throttled := new(Stopwatch)
 	expired := make(chan struct{})
 	callCtx, stop := throttled.StartTimeout(callCtx, b.Bound(call.Size), func() { close(expired) })
-	defer stop()
 	done := make(chan struct{})
 	b.spawn(func() {
 		defer close(done)
+		defer stop()
 		call.Run(callCtx, throttled.Pausing(call.Throttle))
 	})
 
@@ -255,12 +255,29 @@ func (b *BoundedDrives) supervise(ctx context.Context, call node.Call) error {
 	case <-done:
 		return nil
 	case <-ctx.Done():
-		b.abandon(call, done)
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			b.abandon(call, done)
+		} else {
+			// A quorum read cancels its slowest calls, which says nothing about the health of their drives.
+			b.spawn(func() { b.awaitCanceled(call, done, expired) })
+		}
 		return errs.Wrap("work.drive", ctx.Err())
 	case <-expired:
 		b.Late(call.Drive)
 		b.abandon(call, done)
 		return errs.E("work.drive", errs.Timeout, "the drive did not respond in time")
+	}
+}
+
+// awaitCanceled discards the result of a canceled call. It abandons the call if its timeout expires first.
+func (b *BoundedDrives) awaitCanceled(call node.Call, done, expired <-chan struct{}) {
+	select {
+	case <-expired:
+		b.abandon(call, done)
+	case <-done:
+		if call.Discard != nil {
+			call.Discard()
+		}
 	}
 }
 

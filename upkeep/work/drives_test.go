@@ -104,3 +104,37 @@ func TestCallsMayBeginDuringWait(t *testing.T) {
 	}
 	<-done
 }
+
+func TestCanceledCallMakesADriveOfflineOnlyAfterItsTimeout(t *testing.T) {
+	for _, duration := range []time.Duration{time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			b := NewBoundedDrives(silent{}, nil, time.Minute, slog.New(slog.DiscardHandler))
+			wantOnline := func(when string, want bool) {
+				t.Helper()
+				synctest.Wait()
+				if _, online := b.Drive(1); online != want {
+					t.Errorf("a call of %v, %s: got online %v, want %v", duration, when, online, want)
+				}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			discards := 0
+			run := func(context.Context, node.Throttle) {
+				cancel()
+				<-time.After(duration)
+			}
+			if err := b.supervise(ctx, node.Call{Drive: 1, Run: run, Discard: func() { discards++ }}); err == nil {
+				t.Error("the canceled call succeeded")
+			}
+			wantOnline("just after the cancellation", true)
+			<-time.After(time.Minute)
+			wantOnline("after the timeout", duration < time.Minute)
+			if err := b.Wait(t.Context()); err != nil {
+				t.Error(err)
+			}
+			wantOnline("after the call has returned", true)
+			if discards != 1 {
+				t.Errorf("the result was discarded %d times, want once", discards)
+			}
+		})
+	}
+}
