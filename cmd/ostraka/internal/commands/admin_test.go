@@ -592,7 +592,7 @@ func TestFinalizingAnOlderServerSaysSo(t *testing.T) {
 	h := httptest.NewServer(&scripted{next: map[string][]any{"cluster/finalize": {adminapi.Finalization{Finalized: true}}}})
 	defer h.Close()
 	code, out, stderr := adminAt(t, h.URL, cli.Process{}, "cluster", "finalize")
-	if code != 0 || !strings.Contains(out, "only its own release") {
+	if code != 3 || out != "" || !strings.Contains(stderr, "only its own release") {
 		t.Errorf("code %d, %q, %q", code, out, stderr)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/ostraka/ostraka/admin/adminapi"
 	"github.com/ostraka/ostraka/cmd/ostraka/internal/cli"
+	"github.com/ostraka/ostraka/internal/errs"
 	"github.com/ostraka/ostraka/internal/upgrade"
 )
 
@@ -29,18 +30,25 @@ command, unless the cluster has already seen that node run this version.`,
 		Example: "  ostraka admin cluster finalize",
 		Args:    cli.Exactly(0, "finalize takes no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return cli.Show(cmd, p, e, cli.Request{Method: http.MethodPost, Path: "cluster/finalize", Body: struct{}{}}, asJSON, printFinalized)
+			var result adminapi.Finalization
+			request := cli.Request{Method: http.MethodPost, Path: "cluster/finalize", Body: struct{}{}}
+			if err := cli.ShowResult(cmd, p, e, request, asJSON, printFinalized, &result); err != nil {
+				return err
+			}
+			if result.ClusterVersion < upgrade.Version {
+				return errs.E("admin", errs.Precondition, "the server is older than this command, and has finalized only its own release; "+
+					"to finalize this release, upgrade all servers, and repeat the command")
+			}
+			return nil
 		},
 	}, &asJSON)
 }
 
 func printFinalized(w io.Writer, f *adminapi.Finalization) error {
-	text := "the upgrade is finalized: older versions of Ostraka can no longer read this deployment's data"
 	if f.ClusterVersion < upgrade.Version {
-		text = "the server is older than this command, and has finalized only its own release; " +
-			"to finalize this release, upgrade all servers, and repeat the command"
+		return nil // The command fails with an explanation.
 	}
-	_, err := fmt.Fprintln(w, text)
+	_, err := fmt.Fprintln(w, "the upgrade is finalized: older versions of Ostraka can no longer read this deployment's data")
 	return err
 }
 
