@@ -9,13 +9,24 @@ const PausedDocument = "paused"
 // Paused returns the reason why replication and lifecycle rules are paused, or "" if they are not.
 func (c *Config) Paused() string { return string(c.Document(PausedDocument)) }
 
+// PausedAlsoFor returns the contents of PausedDocument with a further reason, unless it already has that one.
+func (c *Config) PausedAlsoFor(reason string) []byte {
+	if strings.Contains(c.Paused(), reason) {
+		return c.Document(PausedDocument)
+	}
+	return []byte(strings.TrimPrefix(c.Paused()+"; "+reason, "; "))
+}
+
 // PausedInOtherDeployment is the reason in PausedDocument for a bucket that was restored from another
 // deployment's backup. It is stored, so it must not change.
-const PausedInOtherDeployment = "its replication rules come from a backup of another deployment"
+const PausedInOtherDeployment = "its replication or notification rules come from a backup of another deployment"
+
+// HoldsEvents reports whether the bucket's notification events stay queued until the operator resumes it.
+func (c *Config) HoldsEvents() bool { return strings.Contains(c.Paused(), PausedInOtherDeployment) }
 
 // HasUnstartedRules reports whether the operator has yet to allow contact with the bucket's destinations.
 func (c *Config) HasUnstartedRules() bool {
-	return c.AwaitsReplicationStart() || strings.Contains(c.Paused(), PausedInOtherDeployment)
+	return c.AwaitsReplicationStart() || c.HoldsEvents()
 }
 
 // ClosedByRestore is the value of ClosedDocument in a bucket whose access settings may be outdated after

@@ -1,10 +1,6 @@
 package cluster
 
-import (
-	"strings"
-
-	"github.com/ostraka/ostraka/bucket"
-)
+import "github.com/ostraka/ostraka/bucket"
 
 // pauseBuckets pauses replication and lifecycle rules in the buckets that affected selects, or in
 // all buckets if affected is nil. It appends reason to each bucket's earlier reasons for a pause.
@@ -14,12 +10,7 @@ func (s *State) pauseBuckets(reason string, affected func(*bucket.Bucket) bool) 
 		if affected != nil && !affected(&b) {
 			continue
 		}
-		reasons := b.Config.Paused()
-		if !strings.Contains(reasons, reason) {
-			reasons += "; " + reason
-			reasons = strings.TrimPrefix(reasons, "; ") // The first reason needs no separator.
-		}
-		s.putBucketDocument(b, bucket.PausedDocument, []byte(reasons))
+		s.putBucketDocument(b, bucket.PausedDocument, b.Config.PausedAlsoFor(reason))
 	}
 }
 

@@ -111,3 +111,29 @@ func TestNotificationsOutliveTheServer(t *testing.T) {
 		t.Errorf("the event is %+v, want ObjectCreated:Put for the uploaded object", r)
 	}
 }
+
+// A restore into another deployment may be a rehearsal, whose events must not reach the real target.
+func TestRestoredNotificationsWaitUntilTheBucketIsResumed(t *testing.T) {
+	t.Parallel()
+	s, h := start(t, 1), newHook(t, "")
+	arn, bucket := h.target(t, s), s.bucket(t, "told")
+	topic := types.TopicConfiguration{TopicArn: &arn, Events: []types.Event{"s3:ObjectCreated:*"}}
+	rules := &types.NotificationConfiguration{TopicConfigurations: []types.TopicConfiguration{topic}}
+	_, err := s.s3().PutBucketNotificationConfiguration(t.Context(),
+		&s3.PutBucketNotificationConfigurationInput{Bucket: &bucket, NotificationConfiguration: rules})
+	if err != nil {
+		t.Fatal(err)
+	}
+	backup := filepath.Join(t.TempDir(), "backup")
+	s.adminExit(0, "backup", "--file", backup)
+
+	other := start(t, 1)
+	wantText(t, other.adminExit(0, "restore", backup), "PAUSED")
+	wantText(t, other.adminExit(0, "paused", "list"), bucket, "notification rules")
+	newImportClient(t, other.addr, accessKey, secretKey).put(bucket, "held", "data")
+	other.adminExit(0, "paused", "resume", "--all")
+	h.wait(t, `"held"`)
+	if out := other.adminExit(0, "restore", backup, "--overwrite"); strings.Contains(out, "PAUSED") {
+		t.Errorf("the second restore has paused the bucket again:\n%s", out)
+	}
+}

@@ -401,6 +401,12 @@ func (s *Store) BucketsWithNotifications() (list []Bucket) {
 	return list
 }
 
+// HoldsEvents reports whether the events of the bucket with the given ID must not be sent yet.
+func (s *Store) HoldsEvents(id uint64) bool {
+	b, ok := s.control.BucketByID(id)
+	return ok && b.Config.HoldsEvents()
+}
+
 // AckTestEvent records that the test event of the bucket's notification configuration was
 // delivered. It does nothing if the configuration has since been replaced.
 func (s *Store) AckTestEvent(ctx context.Context, b Bucket) error {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/ostraka/ostraka/bucket"
 	"github.com/ostraka/ostraka/feature/remote"
@@ -134,7 +133,8 @@ func (b *bucketPass) storeRules(ctx context.Context, local *bucket.Bucket, plan 
 		}
 	}
 
-	if err := b.changeImportedConfig(ctx, bucket.PausedDocument, withMigrationPause); err != nil {
+	pause := func(c *bucket.Config) []byte { return c.PausedAlsoFor(bucket.PausedByMigration) }
+	if err := b.changeImportedConfig(ctx, bucket.PausedDocument, pause); err != nil {
 		return err
 	}
 	grants := remote.Grants{Env: b.Env}
@@ -144,14 +144,6 @@ func (b *bucketPass) storeRules(ctx context.Context, local *bucket.Bucket, plan 
 		}
 		return c.WithReplication(&plan.rules), nil
 	})
-}
-
-// withMigrationPause returns the contents of bucket.PausedDocument with bucket.PausedByMigration.
-func withMigrationPause(c *bucket.Config) []byte {
-	if c.AwaitsReplicationStart() {
-		return c.Document(bucket.PausedDocument)
-	}
-	return []byte(strings.TrimPrefix(c.Paused()+"; "+bucket.PausedByMigration, "; "))
 }
 
 // removeRules removes the converted rules, and then their pause unless it has other reasons too.

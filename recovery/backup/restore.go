@@ -171,19 +171,29 @@ func withActiveRules(x bucket.Bucket) bucket.Bucket {
 
 // pauseReason returns the reason why a saved bucket is restored as paused, or nil. Only settings that
 // were never reviewed stay paused. Rules from another deployment would overwrite that deployment's
-// replicas, although it may still be running.
+// replicas and send events to its targets, although it may still be running.
 func (b *Backup) pauseReason(x bucket.Bucket, to *cluster.State, rename func(string) string) []byte {
-	if x.Config.IsClosedByRestore() || x.Config.HasUnstartedRules() {
-		return x.Config.Document(bucket.PausedDocument)
+	saved := x.Config
+	if !saved.IsClosedByRestore() && !saved.HasUnstartedRules() {
+		saved = saved.With(bucket.PausedDocument, nil)
 	}
-	rules := rename(encodedRules(x))
-	if rules == "" || b.State.ClusterID == to.ClusterID {
-		return nil
+	rules := rename(outgoingRules(x))
+	// If the bucket already has these rules, the operator may have resumed it after an earlier restore.
+	existing, exists := to.Bucket(x.Name)
+	if rules == "" || b.State.ClusterID == to.ClusterID || exists && outgoingRules(existing) == rules {
+		return saved.Document(bucket.PausedDocument)
 	}
-	if existing, ok := to.Bucket(x.Name); ok && encodedRules(existing) == rules {
-		return nil // The operator may have resumed the bucket after an earlier restore.
+	return saved.PausedAlsoFor(bucket.PausedInOtherDeployment)
+}
+
+// outgoingRules returns the encoded replication and notification rules of a bucket, or "" if it has none.
+func outgoingRules(b bucket.Bucket) string {
+	rules := encodedRules(b)
+	if n := b.Config.Notification(); n != nil && len(n.Rules) > 0 {
+		withoutTestEvent := bucket.Notification{Rules: n.Rules}
+		rules += string(withoutTestEvent.Encode())
 	}
-	return []byte(bucket.PausedInOtherDeployment)
+	return rules
 }
 
 func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Operator, rename func(string) string, o Options, r *Result) error {
@@ -252,7 +262,10 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	if delete(documents, bucket.ReplicationDocument); is.Config.Document(bucket.BackfillDocument) != nil {
 		documents[bucket.BackfillDocument] = is.Config.Document(bucket.BackfillDocument)
 	}
-	if keepSetting(is, documents, bucket.PausedDocument); is.Config.IsClosedByRestore() {
+	if is.Config.Paused() != "" {
+		documents[bucket.PausedDocument] = is.Config.PausedAlsoFor(x.Config.Paused())
+	}
+	if is.Config.IsClosedByRestore() {
 		keepSetting(is, documents, bucket.ClosedDocument)
 	}
 	setRestoredUndoWindow(documents, is.Config, x.Config)
@@ -293,13 +306,16 @@ func restoreBucket(ctx context.Context, to Target, x bucket.Bucket, operator Ope
 	block := documents[bucket.PublicAccessBlockDocument]
 	documents[bucket.PublicAccessBlockDocument] = nil
 	names := []string{bucket.PublicAccessBlockDocument}
+	if documents[bucket.PausedDocument] != nil { // The pause must precede the rules that it stops.
+		names = append(names, bucket.PausedDocument)
+	}
 	for name := range is.Config.Documents() {
 		if _, stays := documents[name]; !stays && name != placement.NoReduced {
 			documents[name] = nil
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(documents)) {
-		if name != bucket.PublicAccessBlockDocument && name != bucket.IcebergDocument && name != bucket.UndoWindowDocument {
+		if !slices.Contains(names, name) && name != bucket.IcebergDocument && name != bucket.UndoWindowDocument {
 			names = append(names, name)
 		}
 	}

@@ -278,6 +278,36 @@ func TestDeliveredEventIsNotResent(t *testing.T) {
 	}
 }
 
+// A restore into another deployment may be a rehearsal, whose events must not reach the real targets.
+func TestRestoredBucketHoldsItsEventsUntilItIsResumed(t *testing.T) {
+	w, r := upkeeptest.New(t, object.Unversioned), &receiver{got: map[string]int{}}
+	rule := bucket.NotificationRule{ID: "all", Target: "arn:aws:sns:us-east-1:123456789012:hook", Events: []string{"s3:ObjectCreated:*"}}
+	c := bucket.Notification{Rules: []bucket.NotificationRule{rule}, Test: &bucket.NotificationTest{Time: w.Clock.Now(), Request: "R"}}
+	resumed := bucket.Parse(map[string][]byte{bucket.NotificationDocument: c.Encode()})
+	w.Control.Only.Config = resumed.With(bucket.PausedDocument, []byte(bucket.PausedInOtherDeployment))
+	n := notifier(w, r)
+	w.Put("k", 5)
+	w.Heal()
+	deliver := func() {
+		for range 3 {
+			w.Pass(10 * time.Minute)
+			for range 12 {
+				n.Step(t.Context())
+			}
+		}
+	}
+	deliver()
+	if err := n.Test(t.Context()); err != nil || r.tries > 0 {
+		t.Fatalf("the paused bucket has sent %d messages: %v", r.tries, err)
+	}
+
+	w.Control.Only.Config = resumed
+	deliver()
+	if len(r.got) != 1 {
+		t.Errorf("got the events %v after the pause, want that of the upload", r.got)
+	}
+}
+
 // The test event for an unreachable target is retried with backoff.
 func TestFailingTestEventBacksOff(t *testing.T) {
 	w, r := upkeeptest.New(t, object.Unversioned), &receiver{got: map[string]int{}, down: true}

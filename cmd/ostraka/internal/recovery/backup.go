@@ -231,7 +231,7 @@ func printRestored(w io.Writer, a *adminapi.Restored) error {
 		fmt.Fprintf(t, "SKIPPED\t%s: %s\n", describeRestoreItem(item), item.Reason)
 	}
 	if slices.ContainsFunc(a.Changes, isPause) {
-		fmt.Fprintln(t, "PAUSED\treplication and lifecycle rules of some buckets wait for your review; run `ostraka admin paused list`")
+		fmt.Fprintln(t, "PAUSED\tthe replication, notification and lifecycle rules of some buckets wait for your review; run `ostraka admin paused list`")
 	}
 	return t.Flush()
 }
