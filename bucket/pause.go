@@ -21,12 +21,15 @@ func (c *Config) PausedAlsoFor(reason string) []byte {
 // deployment's backup. It is stored, so it must not change.
 const PausedInOtherDeployment = "its replication or notification rules come from a backup of another deployment"
 
-// HoldsEvents reports whether the bucket's notification events stay queued until the operator resumes it.
-func (c *Config) HoldsEvents() bool { return strings.Contains(c.Paused(), PausedInOtherDeployment) }
+// IsPausedInOtherDeployment reports whether the bucket may be part of a rehearsal. Its changes then create
+// no notification events. Queued events would outlive the bucket and its pause, and reach the real targets.
+func (c *Config) IsPausedInOtherDeployment() bool {
+	return strings.Contains(c.Paused(), PausedInOtherDeployment)
+}
 
 // HasUnstartedRules reports whether the operator has yet to allow contact with the bucket's destinations.
 func (c *Config) HasUnstartedRules() bool {
-	return c.AwaitsReplicationStart() || c.HoldsEvents()
+	return c.AwaitsReplicationStart() || c.IsPausedInOtherDeployment()
 }
 
 // ClosedByRestore is the value of ClosedDocument in a bucket whose access settings may be outdated after

@@ -113,7 +113,7 @@ func TestNotificationsOutliveTheServer(t *testing.T) {
 }
 
 // A restore into another deployment may be a rehearsal, whose events must not reach the real target.
-func TestRestoredNotificationsWaitUntilTheBucketIsResumed(t *testing.T) {
+func TestRestoredBucketSendsEventsOnlyAfterItIsResumed(t *testing.T) {
 	t.Parallel()
 	s, h := start(t, 1), newHook(t, "")
 	arn, bucket := h.target(t, s), s.bucket(t, "told")
@@ -130,9 +130,11 @@ func TestRestoredNotificationsWaitUntilTheBucketIsResumed(t *testing.T) {
 	other := start(t, 1)
 	wantText(t, other.adminExit(0, "restore", backup), "PAUSED")
 	wantText(t, other.adminExit(0, "paused", "list"), bucket, "notification rules")
-	newImportClient(t, other.addr, accessKey, secretKey).put(bucket, "held", "data")
+	client := newImportClient(t, other.addr, accessKey, secretKey)
+	client.put(bucket, "paused", "data")
 	other.adminExit(0, "paused", "resume", "--all")
-	h.wait(t, `"held"`)
+	client.put(bucket, "resumed", "data")
+	wantText(t, h.wait(t, "ObjectCreated"), `"resumed"`)
 	if out := other.adminExit(0, "restore", backup, "--overwrite"); strings.Contains(out, "PAUSED") {
 		t.Errorf("the second restore has paused the bucket again:\n%s", out)
 	}

@@ -151,7 +151,7 @@ func (s *Store) withAnnotationEvent(
 		return d
 	}
 	d = s.withListeners(ctx, loc, event, scope, d)
-	if loc.bucket.Config.Notification() == nil {
+	if loc.bucket.Config.Notification() == nil || loc.bucket.Config.IsPausedInOtherDeployment() {
 		return d
 	}
 	by, _ := ctx.Value(requestKey{}).(*Request)
@@ -399,12 +399,6 @@ func (s *Store) BucketsWithNotifications() (list []Bucket) {
 		}
 	}
 	return list
-}
-
-// HoldsEvents reports whether the events of the bucket with the given ID must not be sent yet.
-func (s *Store) HoldsEvents(id uint64) bool {
-	b, ok := s.control.BucketByID(id)
-	return ok && b.Config.HoldsEvents()
 }
 
 // AckTestEvent records that the test event of the bucket's notification configuration was

@@ -18,7 +18,7 @@ import (
 var unracedOperations = map[string][]string{
 	"the jobs of the simulated processes call it while the clients race": {
 		"AckEvents", "AckTestEvent", "BucketEpoch", "BucketsWithLifecycle", "BucketsWithNotifications", "ClearCompleted",
-		"ClearPart", "DropParts", "EndRecode", "HeadBucket", "HoldsEvents", "RecodePart", "ResumeDeletions", "Versioned"},
+		"ClearPart", "DropParts", "EndRecode", "HeadBucket", "RecodePart", "ResumeDeletions", "Versioned"},
 	"it reads no record of a key": {
 		"CheckClock", "Close", "Draft", "DroppedEvents", "Flush", "FullQuotas", "ListBuckets", "ProfileOf", "Stats"},
 	"it returns an estimate, which TestSim checks once the store is idle": {

@@ -33,8 +33,6 @@ type Store interface {
 	AckEvents(ctx context.Context, list []object.EventAck) []error
 	// BucketsWithNotifications returns the buckets that have a notification configuration.
 	BucketsWithNotifications() []object.Bucket
-	// HoldsEvents reports whether the events of the bucket with the given ID must not be sent yet.
-	HoldsEvents(id uint64) bool
 	// AckTestEvent records that the test event of b's configuration was delivered, unless the
 	// configuration has since been replaced.
 	AckTestEvent(ctx context.Context, b object.Bucket) error
@@ -305,9 +303,6 @@ func (n *Notifier) queueOf(name string) *targetQueue {
 // Evicted events exist only in the memory of the sender that has adopted them. If a record with an
 // eviction is new to this Notifier, as after a restart, those events therefore count as dropped.
 func (n *Notifier) enqueueEvents(a *metadata.Address, st *metadata.State) {
-	if n.store.HoldsEvents(a.Bucket) { // The first walk after the pause finds the events again.
-		return
-	}
 	now, address := n.Now(), string(a.AppendTo(nil))
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -279,16 +279,16 @@ func TestDeliveredEventIsNotResent(t *testing.T) {
 }
 
 // A restore into another deployment may be a rehearsal, whose events must not reach the real targets.
-func TestRestoredBucketHoldsItsEventsUntilItIsResumed(t *testing.T) {
+func TestRestoredBucketSendsNoEventsUntilItIsResumed(t *testing.T) {
 	w, r := upkeeptest.New(t, object.Unversioned), &receiver{got: map[string]int{}}
 	rule := bucket.NotificationRule{ID: "all", Target: "arn:aws:sns:us-east-1:123456789012:hook", Events: []string{"s3:ObjectCreated:*"}}
 	c := bucket.Notification{Rules: []bucket.NotificationRule{rule}, Test: &bucket.NotificationTest{Time: w.Clock.Now(), Request: "R"}}
 	resumed := bucket.Parse(map[string][]byte{bucket.NotificationDocument: c.Encode()})
 	w.Control.Only.Config = resumed.With(bucket.PausedDocument, []byte(bucket.PausedInOtherDeployment))
 	n := notifier(w, r)
-	w.Put("k", 5)
-	w.Heal()
-	deliver := func() {
+	upload := func(key string) {
+		w.Put(key, 5)
+		w.Heal()
 		for range 3 {
 			w.Pass(10 * time.Minute)
 			for range 12 {
@@ -296,15 +296,15 @@ func TestRestoredBucketHoldsItsEventsUntilItIsResumed(t *testing.T) {
 			}
 		}
 	}
-	deliver()
+	upload("paused")
 	if err := n.Test(t.Context()); err != nil || r.tries > 0 {
 		t.Fatalf("the paused bucket has sent %d messages: %v", r.tries, err)
 	}
 
 	w.Control.Only.Config = resumed
-	deliver()
-	if len(r.got) != 1 {
-		t.Errorf("got the events %v after the pause, want that of the upload", r.got)
+	upload("resumed")
+	if len(r.got) != 1 || !strings.Contains(r.last, `"resumed"`) {
+		t.Errorf("got the events %v, want only that of the upload after the pause", r.got)
 	}
 }
 

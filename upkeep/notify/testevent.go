@@ -32,7 +32,7 @@ func (n *Notifier) sendTestEvents(ctx context.Context) error {
 	left := map[uint64]testEventRetry{}
 	var due []object.Bucket
 	for _, b := range n.store.BucketsWithNotifications() {
-		if b.Config.Notification().Test == nil || b.Config.HoldsEvents() {
+		if b.Config.Notification().Test == nil || b.Config.IsPausedInOtherDeployment() {
 			continue
 		}
 		if is := n.tests[b.ID]; now.Before(is.next) {

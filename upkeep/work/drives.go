@@ -54,7 +54,8 @@ func (b *BoundedDrives) Bound(size int64) time.Duration {
 
 // Drive returns a drive whose calls have timeouts. It returns false if the drive is offline or
 // timed out in this pass. A drive that timed out also counts as offline in later passes, until the
-// abandoned call returns. A hung drive therefore receives no calls after its first timeout.
+// abandoned call returns. A hung drive therefore accumulates only the calls that began around its first
+// timeout.
 func (b *BoundedDrives) Drive(num uint16) (node.Drive, bool) {
 	b.mu.Lock()
 	away := b.late[num] || b.stuck[num] > 0

@@ -28,7 +28,8 @@ then replicated.
 
 Check the rules first, and copy back any objects that only a replica still has. If a restore has
 made a bucket private, also check its policy and the account's users, and pass --open. If you have
-restored a backup as a rehearsal, do not resume, because that overwrites the real replicas.`,
+restored a backup as a rehearsal, do not resume, because that overwrites the real replicas and sends
+events to the real notification targets.`,
 		Example: "  ostraka admin paused resume photos\n  ostraka admin paused resume --all --open",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if q.All {
