@@ -517,6 +517,57 @@ await run({
     assert.equal(await read(at.Bucket, at.Key), 'part')
   },
 
+  async 'an upload that is completed just before its abort is not reported as aborted'() {
+    const at = { Bucket: 'late-parts', Key: 'key' }
+    await callS3('CreateBucket', { Bucket: at.Bucket })
+    const { UploadId } = await callS3('CreateMultipartUpload', at)
+    const { ETag } = await callS3('UploadPart', { ...at, UploadId, PartNumber: 1, Body: 'part' })
+    await visit(`/uploads/${at.Bucket}`)
+    await page.route(afar(store.s3) + '/**', async (route) => {
+      const MultipartUpload = { Parts: [{ ETag, PartNumber: 1 }] }
+      if (route.request().method() === 'DELETE') await callS3('CompleteMultipartUpload', { ...at, UploadId, MultipartUpload })
+      await route.fallback()
+    })
+    await openDialog(button('Abort the upload of key'))
+    await press('Abort')
+    await shows('may have completed it just before the abort')
+    assert.equal(await read(at.Bucket, at.Key), 'part')
+  },
+
+  async 'a rename whose destination is overwritten does not call the destination a copy'() {
+    const Bucket = 'overwritten-copy'
+    await callS3('CreateBucket', { Bucket })
+    await callS3('PutObject', { Bucket, Key: 'a', Body: 'mine', Tagging: 'team=one' })
+    await visit(`/objects/${Bucket}`)
+    await page.route(afar(store.s3) + '/**', async (route) => {
+      const request = route.request()
+      if (!isCopy(request)) return route.fallback()
+      const { host, pathname, search } = new URL(request.url())
+      const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...request.headers(), host } })
+      await put(Bucket, 'b', 'theirs')
+      await route.fulfill({ response })
+    })
+    await chooseFor('a', 'Rename')
+    await dialog.getByLabel('New path').fill('b')
+    await press('Rename')
+    await shows('The object or its copy changed')
+    assert.deepEqual([await read(Bucket, 'a'), await read(Bucket, 'b')], ['mine', 'theirs'])
+  },
+
+  async 'an account that was created again is not reported as removed'() {
+    const { id } = await adminSecret('accounts/create', { name: 'recreated' })
+    const change = (action) => signed('POST', `/-/admin/v1/accounts/${action}`, {}, JSON.stringify({ account: id }))
+    await change('close')
+    await visit('/accounts')
+    await chooseFor('recreated', 'Remove account')
+    await change('remove')
+    const successor = await adminSecret('accounts/create', { name: 'recreated' })
+    await dialog.getByRole('textbox').fill('recreated')
+    await press('Remove account')
+    await shows('Another client has changed or replaced this item')
+    assert.ok((await adminGet('accounts')).accounts.some((a) => a.id === successor.id))
+  },
+
   async 'a restore keeps the writes after its dry run, and the earlier state is shown exactly'() {
     const Bucket = 'rewound'
     await createVersionedBucket(Bucket)

@@ -1,4 +1,4 @@
-import { AbortMultipartUploadCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
+import { AbortMultipartUploadCommand, HeadObjectCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
 import { failureOf, unlessDenied } from './failure'
 import { decodeKey } from './objects'
 import { changeFailure, wasRepeated } from './unconfirmed'
@@ -42,4 +42,19 @@ export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: Inc
     if (failureOf(e).code !== 'NoSuchUpload') throw changeFailure(e)
     return false
   }
+}
+
+/**
+ * Aborts an upload that another client may complete at any time. The server also accepts the abort of a
+ * completed upload, so the outcome is uncertain if the object has changed in the meantime.
+ */
+export async function abortForeignUpload(s3: S3Client, Bucket: string, upload: IncompleteUpload): Promise<'aborted' | 'ended' | 'uncertain'> {
+  const describeObject = () =>
+    s3.send(new HeadObjectCommand({ Bucket, Key: upload.key })).then(
+      (head) => `${head.ETag} ${head.LastModified?.getTime()}`,
+      (e: unknown) => failureOf(e).kind,
+    )
+  const before = await describeObject()
+  if (!(await abortUpload(s3, Bucket, upload))) return 'ended'
+  return (await describeObject()) === before ? 'aborted' : 'uncertain'
 }

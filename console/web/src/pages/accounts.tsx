@@ -189,6 +189,10 @@ export default function Accounts() {
         shown={[to?.closed]} // An account that was reopened can have new users.
         read={async () => (await admin.get('accounts')).accounts?.filter((a) => a.id === to!.id).map((a) => a.closed) ?? []}
         remove={() => admin.post('accounts/remove', { account: to!.id })}
+        requireDeleted={async () => {
+          const isReplaced = (await admin.get('accounts')).accounts?.some((a) => a.name === to?.name)
+          if (isReplaced) throw new Failure('refused', common.changedSinceShown).withConsequence(common.nothingDeleted)
+        }}
         deleted={() => {
           done(t.removed(to!.name))
           return refresh()

@@ -6,7 +6,7 @@ import common from '#text/common'
 import text from '#text/uploads'
 import { failureOf } from '../api/failure'
 import { arn, usePermissions } from '../api/permissions'
-import { abortUpload, type IncompleteUpload, listParts, listUploads, type UploadMarkers } from '../api/multipart'
+import { abortForeignUpload, type IncompleteUpload, listParts, listUploads, type UploadMarkers } from '../api/multipart'
 import type { Task } from '../api/task'
 import { ago, bytes, count, dateTime } from '../components/format'
 import { IconTrash, IconUpload } from '../components/icons'
@@ -94,8 +94,9 @@ export default function IncompleteUploads() {
 
   const abortAll = (task: Task) =>
     task.each(aborting ?? [], async (upload) => {
-      if (await abortUpload(s3, bucket, upload)) task.succeed()
-      else task.skip(upload.key, t.ended)
+      const outcome = await abortForeignUpload(s3, bucket, upload)
+      if (outcome === 'aborted') task.succeed()
+      else task.skip(upload.key, t[outcome])
     })
 
   return (

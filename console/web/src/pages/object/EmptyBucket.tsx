@@ -6,7 +6,7 @@ import { useRequireSameBucket } from '../../api/buckets'
 import { Failure } from '../../api/failure'
 import { readVersioning } from '../../api/objects'
 import { arn, usePermissions } from '../../api/permissions'
-import { abortUpload, listUploads, type UploadMarkers } from '../../api/multipart'
+import { abortForeignUpload, listUploads, type UploadMarkers } from '../../api/multipart'
 import { remove } from '../../api/remove'
 import type { Task } from '../../api/task'
 import { checkingEach, objectsIn, versionsIn, versionsToDelete } from '../../api/walk'
@@ -84,7 +84,7 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
       const page = await listUploads(s3, bucket, after, task.stop)
       if (page.uploads.length > 0) await requireConfirmedBucket()
       await task.each(page.uploads, async (upload) => {
-        if (await abortUpload(s3, bucket, upload)) aborted.current++
+        if ((await abortForeignUpload(s3, bucket, upload)) === 'aborted') aborted.current++
       })
       after = page.next
     } while (after)

@@ -59,6 +59,7 @@ export default {
     abortMany: (n: string) => `Abort ${n} uploads?`,
     abortEffect: 'Aborting permanently deletes the uploaded parts. If a client is still uploading, its upload fails.',
     ended: 'The upload was already completed or aborted.',
+    uncertain: 'The upload has ended, but its client may have completed it just before the abort. Check the object.',
     aborted: (n: number, shown: string) => `Aborted ${uploads(n, shown)}`,
   },
 }
