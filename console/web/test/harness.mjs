@@ -16,7 +16,9 @@ const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
 /** Opens a browser tab for a store that startStore has started. It returns the tab, clients with the root credentials, and helpers. */
 export async function openConsole(store, { phoneWidth = 375 } = {}) {
   const browser = await openBrowser()
-  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, reducedMotion: 'reduce' })
+  // Without a GPU, drawing is expensive. The scale changes the number of pixels, but not the layout.
+  const deviceScaleFactor = process.env.SCREENSHOTS ? 1 : 0.5
+  const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, deviceScaleFactor, reducedMotion: 'reduce' })
   const timeout = 180_000 // for overloaded machines
   context.setDefaultTimeout(timeout)
   await context.addInitScript(() => {

@@ -68,7 +68,9 @@ const host = 'store.test'
 export const afar = (url) => url.replace('127.0.0.1', host)
 
 export async function openBrowser() {
-  const path = process.env.PATH.split(delimiter).flatMap((d) => ['chromium', 'chromium-browser', 'google-chrome'].map((n) => join(d, n))).find(existsSync)
+  // The headless shell has the same engine as the others, and needs less CPU time.
+  const names = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome']
+  const path = names.flatMap((name) => process.env.PATH.split(delimiter).map((dir) => join(dir, name))).find(existsSync)
   if (!path) throw new Error('there is no chromium on PATH')
   return chromium.launch({
     executablePath: path,
