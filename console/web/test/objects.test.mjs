@@ -395,7 +395,7 @@ await run({
       for (const key of ['from/after', 'from/before']) await put(Bucket, key, 'newer')
       held.release()
       await dialog.getByText('Moved 1 object. 1 skipped. 2 failed.').waitFor()
-      assert.match(await problems.innerText(), /so this attempt did not delete it.*\s+from\/after/)
+      assert.match(await problems.innerText(), /so this attempt did not delete the original.*\s+from\/after/)
       assert.match(await problems.innerText(), /so this attempt did not copy it.*\s+from\/before/)
       await check('the report of a move', '[role=dialog]')
       await inDialog('Done').click()
