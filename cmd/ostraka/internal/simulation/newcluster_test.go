@@ -233,7 +233,7 @@ func TestSimSharedJoinListWithPowerCuts(t *testing.T) {
 			for i := 0; i < 100 && !c.powerFailed.Load(); i++ {
 				time.Sleep(100 * time.Millisecond)
 			}
-			c.syncsLeft.Store(0)
+			c.stopCountdown()
 			if !c.powerFailed.Load() {
 				break
 			}

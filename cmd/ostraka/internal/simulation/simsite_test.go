@@ -59,6 +59,7 @@ type simSite struct {
 	// syncsLeft, if positive, counts the syncs until the power fails.
 	syncsLeft   atomic.Int64
 	powerFailed atomic.Bool
+	countdown   sync.Mutex // held from the counting of a sync until powerFailed reflects it
 
 	mu       sync.Mutex // guards the fields below, and simMachine.process
 	trace    strings.Builder
@@ -89,6 +90,8 @@ func (s *simSite) open() (undo func()) {
 	s.began, s.counts = time.Now(), map[string]int{}
 	s.network = &simNetwork{listeners: map[string]*simListener{}, cut: map[[2]netip.Addr]bool{}, silent: map[netip.Addr]bool{}}
 	s.fs = newSimFS(vfs.Default, func() {
+		s.countdown.Lock()
+		defer s.countdown.Unlock()
 		if s.syncsLeft.Add(-1) == 0 {
 			s.mu.Lock()
 			all := s.machines
@@ -101,7 +104,7 @@ func (s *simSite) open() (undo func()) {
 	transport := http.DefaultTransport
 	vfs.Default, http.DefaultTransport = s.fs, &http.Transport{DialContext: client.DialContext, DisableKeepAlives: true}
 	return func() {
-		s.syncsLeft.Store(0)
+		s.stopCountdown()
 		s.stop(s.machines...)
 		time.Sleep(time.Minute) // Gossip's goroutines exit after their timeouts.
 		vfs.Default = s.fs.real
@@ -287,9 +290,16 @@ func (s *simSite) stop(machines ...*simMachine) {
 	}
 }
 
+// stopCountdown prevents further power failures during syncs, and waits for one that has begun.
+func (s *simSite) stopCountdown() {
+	s.countdown.Lock()
+	defer s.countdown.Unlock()
+	s.syncsLeft.Store(0)
+}
+
 // halt stops every server, gracefully or by a power cut.
 func (s *simSite) halt() {
-	s.syncsLeft.Store(0)
+	s.stopCountdown()
 	switch sudden := s.rng.IntN(2) == 0; {
 	case s.powerFailed.Swap(false):
 		s.tracef("the power has failed during a sync")
