@@ -524,6 +524,7 @@ await run({
     const { ETag } = await callS3('UploadPart', { ...at, UploadId, PartNumber: 1, Body: 'part' })
     await visit(`/uploads/${at.Bucket}`)
     await page.route(afar(store.s3) + '/**', async (route) => {
+      if (route.request().method() === 'HEAD') return route.fulfill({ status: 400 }) // As for an SSE-C object.
       const MultipartUpload = { Parts: [{ ETag, PartNumber: 1 }] }
       if (route.request().method() === 'DELETE') await callS3('CompleteMultipartUpload', { ...at, UploadId, MultipartUpload })
       await route.fallback()
@@ -534,24 +535,27 @@ await run({
     assert.equal(await read(at.Bucket, at.Key), 'part')
   },
 
-  async 'a rename whose destination is overwritten does not call the destination a copy'() {
-    const Bucket = 'overwritten-copy'
-    await callS3('CreateBucket', { Bucket })
-    await callS3('PutObject', { Bucket, Key: 'a', Body: 'mine', Tagging: 'team=one' })
-    await visit(`/objects/${Bucket}`)
-    await page.route(afar(store.s3) + '/**', async (route) => {
-      const request = route.request()
-      if (!isCopy(request)) return route.fallback()
-      const { host, pathname, search } = new URL(request.url())
-      const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...request.headers(), host } })
-      await put(Bucket, 'b', 'theirs')
-      await route.fulfill({ response })
-    })
-    await chooseFor('a', 'Rename')
-    await dialog.getByLabel('New path').fill('b')
-    await press('Rename')
-    await shows('The object or its copy changed')
-    assert.deepEqual([await read(Bucket, 'a'), await read(Bucket, 'b')], ['mine', 'theirs'])
+  async 'a rename keeps its source if the copy is overwritten or deleted, and says why'() {
+    const changes = { overwritten: (Bucket) => put(Bucket, 'b', 'theirs'), deleted: (Bucket) => callS3('DeleteObject', { Bucket, Key: 'b' }) }
+    for (const [name, change] of Object.entries(changes)) {
+      const Bucket = `${name}-copy`
+      await callS3('CreateBucket', { Bucket })
+      await callS3('PutObject', { Bucket, Key: 'a', Body: 'mine', Tagging: 'team=one' })
+      await visit(`/objects/${Bucket}`)
+      await page.route(afar(store.s3) + '/**', async (route) => {
+        const request = route.request()
+        if (!isCopy(request)) return route.fallback()
+        const { host, pathname, search } = new URL(request.url())
+        const response = await route.fetch({ url: store.s3 + pathname + search, headers: { ...request.headers(), host } })
+        await change(Bucket)
+        await route.fulfill({ response })
+      })
+      await chooseFor('a', 'Rename')
+      await dialog.getByLabel('New path').fill('b')
+      await press('Rename')
+      await shows('The object or its copy changed')
+      assert.equal(await read(Bucket, 'a'), 'mine')
+    }
   },
 
   async 'an account that was created again is not reported as removed'() {

@@ -293,6 +293,22 @@ const steps = {
     })
   },
 
+  async 'a node that was replaced under its name is not reported as removed'() {
+    let id = 'a'.repeat(32)
+    await rewrite('nodes', ({ nodes }) => nodes.push({ ...nodes[0], id, name: 'replaced', self: false, state: 'left', drive_numbers: [] }))
+    await visit('/store')
+    await openDialog(page.getByRole('button', { name: /^replaced/ }))
+    await button('Remove node').click()
+    await button('Cancel').waitFor()
+    await page.route(/admin\/v1\/nodes\/remove$/, (route) => {
+      id = 'b'.repeat(32)
+      return route.fallback()
+    })
+    await button('Remove node').click()
+    await dialog.getByText('Another client has changed or replaced this item').waitFor()
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+  },
+
   async 'users see only the parts and actions that they are allowed to use'() {
     await signInWith('viewer', ['admin:GetInfo', 'admin:ListRemotes', 'admin:ListImports'])
     await atBothWidths(async () => {

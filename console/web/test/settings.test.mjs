@@ -523,6 +523,14 @@ await run({
       return (await fetch(store.s3, { method: 'POST', body })).status
     }
     assert.deepEqual([await statusWith(next), await statusWith(old)], [200, 403])
+    // The clients must not keep the credentials that the change has revoked.
+    await callIAM('AttachUserPolicy', { UserName, PolicyArn: 'arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess' })
+    await createBucket('after-change', ['readable'])
+    await page.evaluate(() => {
+      history.pushState(null, '', '/objects/after-change') // A reload would create new clients.
+      dispatchEvent(new PopStateEvent('popstate'))
+    })
+    await page.getByRole('link', { name: 'readable' }).waitFor()
     await page.reload()
     await button('Change password').waitFor()
 

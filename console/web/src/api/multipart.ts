@@ -1,4 +1,6 @@
-import { AbortMultipartUploadCommand, HeadObjectCommand, ListMultipartUploadsCommand, ListPartsCommand, type Part, type S3Client } from '@aws-sdk/client-s3'
+import {
+  AbortMultipartUploadCommand, ListMultipartUploadsCommand, ListObjectsV2Command, ListPartsCommand, type Part, type S3Client,
+} from '@aws-sdk/client-s3'
 import { failureOf, unlessDenied } from './failure'
 import { decodeKey } from './objects'
 import { changeFailure, wasRepeated } from './unconfirmed'
@@ -49,12 +51,14 @@ export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: Inc
  * completed upload, so the outcome is uncertain if the object has changed in the meantime.
  */
 export async function abortForeignUpload(s3: S3Client, Bucket: string, upload: IncompleteUpload): Promise<'aborted' | 'ended' | 'uncertain'> {
-  const describeObject = () =>
-    s3.send(new HeadObjectCommand({ Bucket, Key: upload.key })).then(
-      (head) => `${head.ETag} ${head.LastModified?.getTime()}`,
-      (e: unknown) => failureOf(e).kind,
-    )
+  // Unlike HeadObject, a listing needs no SSE-C key.
+  const describeObject = async () => {
+    const page = await unlessDenied(s3.send(new ListObjectsV2Command({ Bucket, Prefix: upload.key, MaxKeys: 1, EncodingType: 'url' })))
+    const object = page?.Contents?.find((o) => decodeKey(o.Key) === upload.key)
+    return object ? `${object.ETag} ${object.LastModified?.getTime()}` : 'none'
+  }
   const before = await describeObject()
   if (!(await abortUpload(s3, Bucket, upload))) return 'ended'
-  return (await describeObject()) === before ? 'aborted' : 'uncertain'
+  const after = await describeObject().catch(() => undefined)
+  return after === before ? 'aborted' : 'uncertain'
 }

@@ -34,7 +34,8 @@ const rejections = ['expired', 'unsigned', 'password']
 
 /** The signed-in identity and its clients. */
 export class Session {
-  readonly client = { ...common, credentials: () => this.fresh() }
+  // An SDK client caches credentials until they expire, but a change of the password replaces them earlier.
+  readonly client = { ...common, credentials: async (): Promise<Keys> => ({ ...(await this.fresh()), expiration: new Date(0) }) }
   readonly s3 = newS3Client(this.client)
   readonly sts = new STSClient(this.client)
   readonly admin = new AdminClient(() => this.fresh())
@@ -171,6 +172,11 @@ export class Session {
   /** Whether the credentials expire. */
   get temporary(): boolean {
     return !!this.keys.sessionToken
+  }
+
+  /** Returns the time at which the current credentials expire, if they do. */
+  async expiration(): Promise<Date | undefined> {
+    return (await this.fresh()).expiration
   }
 
   private renewing?: Promise<Keys>

@@ -2,7 +2,7 @@ import { DeleteObjectCommand, type HeadObjectCommandOutput, type S3Client } from
 import t from '#text/objects'
 import { annotationsOrTagsDiffer, isCopy } from './compare'
 import { type Copy, copyObject, headSource, ifAbsent, isMissing, type Location } from './copy'
-import { Failure, failureOf, isTransient } from './failure'
+import { Failure, failureOf, isTransient, unlessMissing } from './failure'
 import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Session } from './session'
 import { wouldDestroyVersion } from './suspended'
@@ -95,7 +95,8 @@ async function reasonToKeepBoth(s3: S3Client, { from, to }: Copy, head: HeadObje
 async function deleteIfUnchanged(session: Session, { from, to }: Copy, head: HeadObjectCommandOutput) {
   const { s3 } = session
   try {
-    if (await annotationsOrTagsDiffer(s3, from, to)) throw new Failure('refused', '', 'PreconditionFailed')
+    const isChanged = (await unlessMissing(annotationsOrTagsDiffer(s3, from, to))) ?? true
+    if (isChanged) throw new Failure('refused', '', 'PreconditionFailed')
     await requireVersionsKept(session, from, t.transfer.wouldDestroy.source) // The copy or the comparison can take long.
 
     const condition = { IfMatch: head.ETag, IfMatchLastModifiedTime: head.LastModified }

@@ -5,7 +5,7 @@ import common from '#text/common'
 import t from '#text/cluster'
 import type { NodeStatus } from '../../api/schema'
 import { requireUnchanged } from '../../api/edits'
-import { orNone } from '../../api/failure'
+import { Failure, failureOf } from '../../api/failure'
 import { usePermissions } from '../../api/permissions'
 import { Facts } from '../../components/Facts'
 import { duration } from '../../components/format'
@@ -38,8 +38,13 @@ export function NodePanel({ node: n, close }: { node: NodeStatus; close: () => v
     onSuccess: over(x.moved(n.name)),
   })
   const remove = useAction({
-    // If no node has the ID, an earlier attempt or another client has removed the node.
-    mutationFn: () => orNone(admin.post('nodes/remove', { node: n.id }), 'not found', undefined),
+    mutationFn: () =>
+      admin.post('nodes/remove', { node: n.id }).catch(async (e: unknown) => {
+        if (failureOf(e).code !== 'not found') throw e
+        // An earlier attempt or another client has removed the node. A new node can have its name.
+        const isReplaced = (await admin.get('nodes')).nodes?.some((other) => other.name === n.name && other.id !== n.id)
+        if (isReplaced) throw new Failure('refused', common.changedSinceShown).withConsequence(common.nothingDeleted)
+      }),
     onSuccess: over(x.removed(n.name)),
   })
   return (

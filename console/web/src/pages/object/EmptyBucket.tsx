@@ -2,6 +2,7 @@ import { Menu, Text } from '@mantine/core'
 import { useRef, useState } from 'react'
 import text from '#text/buckets'
 import objects from '#text/objects'
+import uploads from '#text/uploads'
 import { useRequireSameBucket } from '../../api/buckets'
 import { Failure } from '../../api/failure'
 import { readVersioning } from '../../api/objects'
@@ -84,7 +85,9 @@ function EmptyDialog({ bucket, close, versioned }: Props & { versioned: boolean 
       const page = await listUploads(s3, bucket, after, task.stop)
       if (page.uploads.length > 0) await requireConfirmedBucket()
       await task.each(page.uploads, async (upload) => {
-        if ((await abortForeignUpload(s3, bucket, upload)) === 'aborted') aborted.current++
+        const outcome = await abortForeignUpload(s3, bucket, upload)
+        if (outcome === 'aborted') aborted.current++
+        else task.skip(upload.key, uploads.incomplete[outcome])
       })
       after = page.next
     } while (after)

@@ -35,9 +35,10 @@ const lifetimeOf = (seconds: number, expiration?: Date | null) =>
 
 /** Creates presigned URLs. */
 export function Share({ bucket, name }: { bucket: string; name: string }) {
-  const { s3, temporary } = useSession()
+  const signedIn = useSession()
+  const { s3, temporary } = signedIn
   const [seconds, setSeconds] = useState('86400')
-  const getExpiration = async () => (await s3.config.credentials()).expiration ?? null
+  const getExpiration = async () => (await signedIn.expiration()) ?? null
   // The time of the check makes each result new, so that the remaining lifetime is displayed again.
   const session = useQuery({
     queryKey: ['sessionExpiration'],
