@@ -535,11 +535,26 @@ await run({
     assert.equal(await read(at.Bucket, at.Key), 'part')
   },
 
+  async 'an abort is not reported as certain if the object cannot be listed'() {
+    const Bucket = 'unlisted-parts'
+    await callS3('CreateBucket', { Bucket })
+    await callS3('CreateMultipartUpload', { Bucket, Key: 'key' })
+    await visit(`/uploads/${Bucket}`)
+    const denial = { status: 403, headers: { 'Access-Control-Allow-Origin': '*' }, body: '<Error><Code>AccessDenied</Code></Error>' }
+    await page.route(/list-type=2/, (route) => route.fulfill(denial))
+    await openDialog(button('Abort the upload of key'))
+    await press('Abort')
+    await shows('may have completed it just before the abort')
+    assert.equal((await callS3('ListMultipartUploads', { Bucket })).Uploads, undefined)
+  },
+
   async 'a rename keeps its source if the copy is overwritten or deleted, and says why'() {
-    const changes = { overwritten: (Bucket) => put(Bucket, 'b', 'theirs'), deleted: (Bucket) => callS3('DeleteObject', { Bucket, Key: 'b' }) }
+    const deleteCopy = (Bucket) => callS3('DeleteObject', { Bucket, Key: 'b' })
+    const changes = { overwritten: (Bucket) => put(Bucket, 'b', 'theirs'), deleted: deleteCopy, versioned: deleteCopy }
     for (const [name, change] of Object.entries(changes)) {
       const Bucket = `${name}-copy`
       await callS3('CreateBucket', { Bucket })
+      if (name === 'versioned') await setVersioning(Bucket, 'Enabled')
       await callS3('PutObject', { Bucket, Key: 'a', Body: 'mine', Tagging: 'team=one' })
       await visit(`/objects/${Bucket}`)
       await page.route(afar(store.s3) + '/**', async (route) => {
@@ -553,7 +568,7 @@ await run({
       await chooseFor('a', 'Rename')
       await dialog.getByLabel('New path').fill('b')
       await press('Rename')
-      await shows('The object or its copy changed')
+      await shows(name === 'overwritten' ? 'The object or its copy changed' : 'The copy could not be checked')
       assert.equal(await read(Bucket, 'a'), 'mine')
     }
   },

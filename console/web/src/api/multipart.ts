@@ -48,17 +48,18 @@ export async function abortUpload(s3: S3Client, Bucket: string, { key, id }: Inc
 
 /**
  * Aborts an upload that another client may complete at any time. The server also accepts the abort of a
- * completed upload, so the outcome is uncertain if the object has changed in the meantime.
+ * completed upload, so the outcome is uncertain unless the object is known to be unchanged.
  */
 export async function abortForeignUpload(s3: S3Client, Bucket: string, upload: IncompleteUpload): Promise<'aborted' | 'ended' | 'uncertain'> {
   // Unlike HeadObject, a listing needs no SSE-C key.
   const describeObject = async () => {
     const page = await unlessDenied(s3.send(new ListObjectsV2Command({ Bucket, Prefix: upload.key, MaxKeys: 1, EncodingType: 'url' })))
-    const object = page?.Contents?.find((o) => decodeKey(o.Key) === upload.key)
+    if (!page) return undefined
+    const object = page.Contents?.find((o) => decodeKey(o.Key) === upload.key)
     return object ? `${object.ETag} ${object.LastModified?.getTime()}` : 'none'
   }
   const before = await describeObject()
   if (!(await abortUpload(s3, Bucket, upload))) return 'ended'
   const after = await describeObject().catch(() => undefined)
-  return after === before ? 'aborted' : 'uncertain'
+  return before !== undefined && after === before ? 'aborted' : 'uncertain'
 }

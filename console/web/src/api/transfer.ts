@@ -2,7 +2,7 @@ import { DeleteObjectCommand, type HeadObjectCommandOutput, type S3Client } from
 import t from '#text/objects'
 import { annotationsOrTagsDiffer, isCopy } from './compare'
 import { type Copy, copyObject, headSource, ifAbsent, isMissing, type Location } from './copy'
-import { Failure, failureOf, isTransient, unlessMissing } from './failure'
+import { Failure, failureOf, isTransient } from './failure'
 import { type Entry, hasDotSegment, isReplaced } from './objects'
 import type { Session } from './session'
 import { wouldDestroyVersion } from './suspended'
@@ -94,9 +94,10 @@ async function reasonToKeepBoth(s3: S3Client, { from, to }: Copy, head: HeadObje
 /** Deletes the source of a move, unless it has changed since `head`. The time detects a new object with the same content. */
 async function deleteIfUnchanged(session: Session, { from, to }: Copy, head: HeadObjectCommandOutput) {
   const { s3 } = session
+  let isCompared = false
   try {
-    const isChanged = (await unlessMissing(annotationsOrTagsDiffer(s3, from, to))) ?? true
-    if (isChanged) throw new Failure('refused', '', 'PreconditionFailed')
+    if (await annotationsOrTagsDiffer(s3, from, to)) throw new Failure('refused', '', 'PreconditionFailed')
+    isCompared = true
     await requireVersionsKept(session, from, t.transfer.wouldDestroy.source) // The copy or the comparison can take long.
 
     const condition = { IfMatch: head.ETag, IfMatchLastModifiedTime: head.LastModified }
@@ -106,6 +107,7 @@ async function deleteIfUnchanged(session: Session, { from, to }: Copy, head: Hea
 
     const f = failureOf(e)
     if (f.code === 'PreconditionFailed') throw new Failure('refused', unmetCondition(e, t.transfer.changedAfterCopy))
+    if (!isCompared) throw new Failure(f.kind, t.transfer.copyNotChecked(f.message), f.code, f.requestId)
     if (isTransient(e) || wasRepeated(e)) throw changeFailure(e, t.transfer.deletionUnconfirmed)
     throw new Failure(f.kind, t.transfer.notDeleted(f.message), f.code, f.requestId)
   }

@@ -115,6 +115,7 @@ export default {
     changed: 'The object changed during the operation, so this attempt did not copy it.',
     destinationChanged: 'Another client has written or deleted the destination during the copy, so the object was not copied.',
     changedAfterCopy: 'The object or its copy changed after it was copied, so this attempt did not delete the original. Compare both before you delete one.',
+    copyNotChecked: (reason: string) => `The copy could not be checked and may no longer exist, so this attempt did not delete the original: ${reason}`,
     notDeleted: (reason: string) => `The object was copied, but deleting the original failed: ${reason}`,
     deletionUnconfirmed: 'The object was copied, and the original may have been deleted. If it still exists, repeat the move.',
     markerAtRoot: 'A folder marker cannot be copied to the top level of a bucket.',
