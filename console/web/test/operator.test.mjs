@@ -307,6 +307,7 @@ const steps = {
     await button('Remove node').click()
     await dialog.getByText('Another client has changed or replaced this item').waitFor()
     await page.unrouteAll({ behavior: 'ignoreErrors' })
+    await visit('/store') // The dialog would block the next step.
   },
 
   async 'users see only the parts and actions that they are allowed to use'() {
