@@ -242,7 +242,9 @@ func TestOnlyFullDrivesThatEndRedundancyRejectWrites(t *testing.T) {
 				}
 			}
 			began := time.Now()
-			for _, size := range []int{0, 100, 3000, 3001, 20_000} {
+			// The first PUT has shards, so it waits for the full drive's report. A PUT with full copies
+			// waits only for a drive that is known to be full (see metadata/fulldrives.go).
+			for _, size := range []int{3000, 0, 100, 3001, 20_000} {
 				_, err := s.putAtQuorum("bkt", fmt.Sprint(size), body(1, size), PutOptions{})
 				check(fmt.Sprintf("a PUT of %d bytes", size), err)
 			}
